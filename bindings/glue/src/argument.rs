@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, MultiOp};
-use pinfold_recipes::TaskId;
+use pinfold_recipes::JobId;
 use pinfold_recipes::internal::{ProvidedHold, Template};
 use serde_json::{Value as Json, json};
 
@@ -503,8 +503,8 @@ impl RecipeCall {
 }
 
 /// Parses an argument that holds the ID of a task.
-pub(crate) fn task_id(task: &str) -> Result<TaskId, Error> {
-    TaskId::parse(task).ok_or_else(|| {
+pub(crate) fn task_id(task: &str) -> Result<JobId, Error> {
+    JobId::parse(task).ok_or_else(|| {
         Error::invalid_argument(format!("invalid task ID {task:?}: it must start with \"t-\""))
     })
 }

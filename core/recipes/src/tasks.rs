@@ -1,8 +1,8 @@
 //! A distributed task queue.
 //!
-//! Clients submit tasks through a [`TaskQueue`](crate::TaskQueue). A task reaches a worker in one
+//! Clients submit jobs through a [`TaskQueue`](crate::TaskQueue). A job reaches a worker in one
 //! of two ways: the leading master assigns it, or the worker claims it without a master. Each
-//! attempt ends in a single multi that commits the result, requeues the task or creates a dead
+//! attempt ends in a single multi that commits the result, requeues the job or creates a dead
 //! letter.
 //!
 //! # Layers
@@ -11,7 +11,7 @@
 //!
 //! 1. `record` and `layout` define the contents and the paths of the queue's znodes.
 //! 2. `model` has the rules that need no I/O.
-//! 3. `operations` submits, settles, finds, retries and deletes tasks.
+//! 3. `operations` submits, settles, finds, retries and deletes jobs.
 //! 4. `master`, `worker` and `claim` are the actors, which run in the background. A claiming worker
 //!    does the work of both a master and a worker.
 //! 5. `handles` is the public interface to a queue and its schedules.

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use pinfold_client::{Client, Options};
 use pinfold_recipes::app::{App, Attempt, AttemptError, Handlers, Task};
 use pinfold_recipes::{
-    Assignment, Failure, Master, MasterOptions, TaskId, TaskQueue, Worker, WorkerOptions,
+    Assignment, Failure, Master, MasterOptions, TaskQueue, Worker, WorkerOptions,
 };
 
 const USAGE: &str =
@@ -71,7 +71,9 @@ async fn run(hosts: &str, root: &str, role: &str, id: &str) -> Result<(), Box<dy
             }
         }
         "cancel" | "replay" => {
-            let (queue, mut task) = (TaskQueue::new(client, root), TaskId::parse(id).ok_or(USAGE)?);
+            // The type of an ID has another name in the last release.
+            let mut task = App::new(root)?.any_job(id)?.id().clone();
+            let queue = TaskQueue::new(client, root);
             if role == "replay" {
                 task = queue.replay(&task).await?;
             } else if !queue.cancel(&task, "obsolete").await? {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::fmt;
 
 use anyhow::{Context, Result};
-use pinfold_recipes::{TaskId, TaskQueue};
+use pinfold_recipes::{JobId, TaskQueue};
 
 use crate::application::Application;
 use crate::corpus::{Corpus, Count};
@@ -59,7 +59,7 @@ impl Report {
         let mut expected = corpus.files.iter().zip(&corpus.counts);
         for tasks in submitter.tasks.chunks(BATCH_SIZE) {
             // Spawn the reads, so that their requests are pipelined.
-            let spawn_read = |task: &TaskId| {
+            let spawn_read = |task: &JobId| {
                 let (queue, task) = (queue.clone(), task.clone());
                 tokio::spawn(async move { queue.result(&task).await })
             };

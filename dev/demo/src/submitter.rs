@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use pinfold_client::{Client, Error};
-use pinfold_recipes::{TaskId, TaskQueue};
+use pinfold_recipes::{JobId, TaskQueue};
 use tokio::task::JoinHandle;
 
 use crate::corpus::Corpus;
@@ -17,12 +17,12 @@ pub(crate) const BATCH_SIZE: usize = 1_000;
 /// Submits tasks in the background, in the order of the corpus.
 pub(crate) struct Submitter {
     /// The IDs of the tasks whose submission has been acknowledged, in the order of the corpus.
-    pub(crate) tasks: Vec<TaskId>,
+    pub(crate) tasks: Vec<JobId>,
     client: Client,
     payloads: Vec<Bytes>,
     /// The total number of tasks that the caller has asked to submit.
     target: usize,
-    in_flight: Option<JoinHandle<Result<Vec<TaskId>, Error>>>,
+    in_flight: Option<JoinHandle<Result<Vec<JobId>, Error>>>,
 }
 
 impl Submitter {

@@ -8,7 +8,7 @@ use pinfold_client::{Acl, Client, Id, Options, Perms};
 use pinfold_proto::OpCode;
 use pinfold_proto::records::{SetAclRequest, StatResponse};
 use pinfold_recipes::{
-    Cause, KeyLimit, Master, MasterOptions, TaskId, TaskOptions, TaskQueue, Worker, WorkerEvent,
+    Cause, JobId, KeyLimit, Master, MasterOptions, TaskOptions, TaskQueue, Worker, WorkerEvent,
     WorkerOptions,
 };
 use pinfold_server::Server;
@@ -79,11 +79,11 @@ fn act(server: &Server, request: Value) -> Value {
     response
 }
 
-fn details(server: &Server, task: &TaskId) -> Value {
+fn details(server: &Server, task: &JobId) -> Value {
     read(server, SUPER, &format!("task?path=/jobs&id={task}"))["task"].take()
 }
 
-async fn wait_for_reason(server: &Server, task: &TaskId, expected: &str) {
+async fn wait_for_reason(server: &Server, task: &JobId, expected: &str) {
     let began = Instant::now();
     loop {
         let reason = details(server, task)["wait"]["reason"].take();
@@ -182,7 +182,7 @@ async fn actions_follow_the_recipes_and_keep_the_acl_of_the_queue() {
     let queue = TaskQueue::new(ann.clone(), "/jobs");
     let options = named("f").key("order-1");
     let task = queue.submit_with("payload".into(), options.clone()).await.unwrap();
-    let on = |action: &str, task: &TaskId| {
+    let on = |action: &str, task: &JobId| {
         let tasks = [task.as_str()];
         json!({ "path": "/jobs", "action": action, "tasks": tasks })
     };

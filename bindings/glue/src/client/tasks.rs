@@ -51,7 +51,7 @@ impl Client {
     /// two items per task if the application does not listen to them.
     pub fn mute_task_events(&self, master: u64, is_muted: bool) {
         if self.0.owner.is_here() {
-            self.0.recipes.mute_task_events(master, is_muted);
+            self.0.recipes.mute_job_events(master, is_muted);
         }
     }
 }

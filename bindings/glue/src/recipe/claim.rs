@@ -42,7 +42,7 @@ impl Recipe for Claim {
     async fn next(&self) -> Option<RecipeEvent> {
         let (cause, reason) = self.lost().await;
         let reason = revocation_reason(cause, &reason);
-        Some(RecipeEvent { reason, ..RecipeEvent::task(RecipeEventKind::Revoked, &self.task) })
+        Some(RecipeEvent { reason, ..RecipeEvent::task(RecipeEventKind::Revoked, &self.job) })
     }
 
     async fn end(self) -> Result<(), core::Error> {
@@ -68,7 +68,7 @@ impl Recipes {
                 let claim = self.claim_for_caller(ticket, &queue, &worker, &abilities).await?;
                 let record = Record::new([
                     ("recipe", Field::Handle(ticket)),
-                    ("task", Field::Text(claim.task.to_string())),
+                    ("task", Field::Text(claim.job.to_string())),
                     ("payload", Field::Bytes(claim.payload.clone())),
                     ("attempt", Field::Int(claim.attempt)),
                     ("token", Field::Long(claim.token())),

@@ -64,7 +64,7 @@ impl Recipe for HostedWorker {
                 failed = self.host.next_failure() => return Some(failure_event(failed)),
                 next = self.host.next_handover() => match next? {
                     Handover::Probe => *probe = Some(self.inbox.responses()),
-                    Handover::Tasks(tasks) => self.hand_over(tasks).await,
+                    Handover::Jobs(tasks) => self.hand_over(tasks).await,
                     Handover::Event(event) => return Some(self.convert(event)),
                 },
                 Some(()) = response => {
@@ -145,7 +145,7 @@ impl HostedWorker {
 }
 
 fn failure_event(failed: FailedAttempt) -> RecipeEvent {
-    let FailedAttempt { task, attempt, reason, trace } = failed;
+    let FailedAttempt { job: task, attempt, reason, trace } = failed;
     RecipeEvent {
         attempt,
         reason,

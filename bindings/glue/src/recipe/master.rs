@@ -71,9 +71,9 @@ impl Recipes {
     }
 
     /// Sets whether a master omits the events that it reports for every task.
-    pub(crate) fn mute_task_events(&self, master: u64, is_muted: bool) {
+    pub(crate) fn mute_job_events(&self, master: u64, is_muted: bool) {
         if let Ok(master) = self.find::<Master>(master) {
-            master.try_inspect(|master| master.mute_task_events(is_muted));
+            master.try_inspect(|master| master.mute_job_events(is_muted));
         }
     }
 }
@@ -111,7 +111,7 @@ fn event(event: MasterEvent) -> RecipeEvent {
 /// list. We therefore encode both as JSON in the event's payload. The JSON field names come from
 /// the API table.
 fn worker_wanted(request: Question) -> RecipeEvent {
-    let Question { task, priority, attempt, needs, size, workers } = request;
+    let Question { job: task, priority, attempt, needs, size, workers } = request;
     let worker = |free_worker: &FreeWorker| {
         let FreeWorker { worker, load, capacity, abilities } = free_worker;
         json!({"worker": worker, "load": load, "capacity": capacity, "abilities": abilities})

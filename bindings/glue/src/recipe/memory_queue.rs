@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use pinfold_client::ErrorCode::NoNode;
 use pinfold_recipes::internal::testing::{self, Agenda};
-use pinfold_recipes::{TaskId, TaskState};
+use pinfold_recipes::{JobId, Place};
 use pinfold_system::internal::lock;
 use serde::Serialize;
 use serde_json::json;
@@ -143,7 +143,7 @@ fn run(
 fn run_on_task(
     queue: &mut testing::MemoryQueue,
     agenda: &mut Agenda,
-    task: &TaskId,
+    task: &JobId,
     mut call: RecipeCall,
 ) -> Result<Value, Error> {
     let optional = |record: Option<Record>| record.map_or(Value::Null, Value::Record);
@@ -182,12 +182,12 @@ fn run_on_task(
 }
 
 /// Returns the error for a call that would wait for `task`. No worker could finish it later.
-fn unfinished(queue: &testing::MemoryQueue, task: &TaskId) -> Error {
+fn unfinished(queue: &testing::MemoryQueue, task: &JobId) -> Error {
     let Some(status) = queue.status(task) else {
         return Error::new(NoNode as i32, format!("task {task} does not exist"));
     };
     let reason = match status.state {
-        TaskState::Assigned => "it is still running",
+        Place::Assigned => "it is still running",
         _ if status.waits_for.is_empty() => "an earlier job is still running",
         _ => &status.waits_for,
     };

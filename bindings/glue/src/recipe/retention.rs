@@ -59,7 +59,7 @@ fn count(deleted: u64) -> Value {
 
 pub(super) fn dead_letter(letter: DeadLetter) -> Record {
     Record::new([
-        ("task", Field::Text(letter.task.to_string())),
+        ("task", Field::Text(letter.job.to_string())),
         ("attempt", Field::Int(letter.attempt)),
         ("worker", Field::Text(letter.worker)),
         ("cause", Field::Text(letter.cause.as_str().to_owned())),

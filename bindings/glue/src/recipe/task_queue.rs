@@ -8,10 +8,10 @@ pub(super) mod subscription;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use pinfold_recipes::internal::inspect::KeyedTask;
+use pinfold_recipes::internal::inspect::KeyedJob;
 use pinfold_recipes::{
-    Cause, Latency, QueueCounts, QueueMetrics, SubmittedTask, TaskId, TaskOptions, TaskQueue,
-    TaskResult, TaskStatus,
+    Cause, JobId, JobResult, JobStatus, Latency, QueueCounts, QueueMetrics, SubmittedJob,
+    TaskOptions, TaskQueue,
 };
 use serde::Deserialize;
 use serde::de::value::MapDeserializer;
@@ -85,7 +85,7 @@ impl Recipes {
             "find" => {
                 let queue = self.task_queue(&mut call)?;
                 let key = call.text("key")?;
-                Ok(KeyedTask::find(&queue, &key).await?.map_or(Value::Null, keyed_task))
+                Ok(KeyedJob::find(&queue, &key).await?.map_or(Value::Null, keyed_task))
             }
             "job" | "jobs" | "job_counts" | "next_progress" | "workflow" | "cancel_workflow" => {
                 let queue = self.task_queue(&mut call)?;
@@ -178,8 +178,8 @@ fn batch(
     Ok(payloads.into_iter().zip(keys.into_iter().map(keyed)).collect())
 }
 
-pub(super) fn result(root: &str, done: TaskResult, cause: Option<Cause>) -> Result<Value, Error> {
-    let task = done.task.to_string();
+pub(super) fn result(root: &str, done: JobResult, cause: Option<Cause>) -> Result<Value, Error> {
+    let task = done.job.to_string();
     match done.result {
         Ok(result) => Ok(Value::Record(Record::new([
             ("task", Field::Text(task)),
@@ -195,18 +195,18 @@ pub(super) fn result(root: &str, done: TaskResult, cause: Option<Cause>) -> Resu
     }
 }
 
-fn submitted_task(SubmittedTask { id, existed, .. }: SubmittedTask) -> Record {
+fn submitted_task(SubmittedJob { id, existed, .. }: SubmittedJob) -> Record {
     Record::new([("task", Field::Text(id.to_string())), ("existed", Field::Bool(existed))])
 }
 
-pub(super) fn keyed_task(task: KeyedTask) -> Value {
+pub(super) fn keyed_task(task: KeyedJob) -> Value {
     let description = serde_json::json!(task).to_string();
     let fields = [("description", Field::Text(description)), ("data", Field::Bytes(task.data))];
     Value::Record(Record::new(fields))
 }
 
-pub(super) fn status(status: TaskStatus) -> Record {
-    let TaskStatus { task, state, attempt, worker, setback, waits_for } = status;
+pub(super) fn status(status: JobStatus) -> Record {
+    let JobStatus { job: task, state, attempt, worker, setback, waits_for } = status;
     let (cause, reason) =
         setback.map(|(cause, reason)| (cause.as_str(), reason)).unwrap_or_default();
     Record::new([
@@ -302,7 +302,7 @@ pub(crate) fn task_options(call: &mut RecipeCall) -> Result<TaskOptions, Error> 
         .map_err(|error| Error::invalid_argument(format!("invalid task option: {error}")))
 }
 
-pub(super) fn task_ids(tasks: &[TaskId]) -> Value {
+pub(super) fn task_ids(tasks: &[JobId]) -> Value {
     Value::Paths(tasks.iter().map(ToString::to_string).collect())
 }
 

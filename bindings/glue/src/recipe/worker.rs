@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_recipes::internal::{AppHost, HandlerOutcome, drain_for, wait_for_return};
 use pinfold_recipes::{
-    AttemptDetails, ScheduleDefinition, TaskId, Worker, WorkerOptions, from_json,
+    AttemptDetails, JobId, ScheduleDefinition, Worker, WorkerOptions, from_json,
 };
 
 use super::claim::failure;
@@ -221,12 +221,12 @@ pub(super) fn is_task_report(verb: &str) -> bool {
 
 /// Identifies an assignment by its task ID and, optionally, its fencing token.
 struct AssignmentRef {
-    task: TaskId,
+    task: JobId,
     token: Option<i64>,
 }
 
-impl pinfold_recipes::TaskRef for AssignmentRef {
-    fn task(&self) -> &TaskId {
+impl pinfold_recipes::JobRef for AssignmentRef {
+    fn job(&self) -> &JobId {
         &self.task
     }
 

@@ -16,7 +16,7 @@ use super::App;
 use crate::base::payload::check_size_limit;
 use crate::base::session::invalid_argument;
 use crate::tasks::operations::settlement::Failure;
-use crate::tasks::record::{MAX_PROGRESS, TaskId};
+use crate::tasks::record::{JobId, MAX_PROGRESS};
 use crate::tasks::worker::assignment::Assignment;
 use crate::tasks::worker::details::AttemptDetails;
 use crate::tasks::worker::outcome::HandlerOutcome;
@@ -39,7 +39,7 @@ impl<S> Attempt<S> {
     }
 
     /// Returns the ID of the job.
-    pub fn job_id(&self) -> &TaskId {
+    pub fn job_id(&self) -> &JobId {
         &self.run.assignment.task
     }
 

@@ -18,8 +18,8 @@ use crate::base::session::invalid_argument;
 use crate::tasks::model::state::JobState;
 use crate::tasks::model::waiting::WaitReason;
 use crate::tasks::operations::status::StateReader;
-use crate::tasks::operations::submission::SubmittedTask;
-use crate::tasks::record::{Cause, TaskId};
+use crate::tasks::operations::submission::SubmittedJob;
+use crate::tasks::record::{Cause, JobId};
 
 /// How long to look for the reason why a job has not finished in time.
 const EXPLANATION_TIMEOUT: Duration = Duration::from_millis(500);
@@ -30,7 +30,7 @@ const EXPLANATION_TIMEOUT: Duration = Duration::from_millis(500);
 /// expired.
 pub struct Job<R> {
     pub(super) app: App,
-    id: TaskId,
+    id: JobId,
     existed: bool,
     /// Whether the result is read as a `Value` for a binding, which would round a large integer.
     is_untyped: bool,
@@ -62,7 +62,7 @@ pub struct JobInfo {
 }
 
 impl Job<Value> {
-    pub(super) fn untyped(app: App, SubmittedTask { id, existed }: SubmittedTask) -> Job<Value> {
+    pub(super) fn untyped(app: App, SubmittedJob { id, existed }: SubmittedJob) -> Job<Value> {
         Job { app, id, existed, is_untyped: true, result: PhantomData }
     }
 }
@@ -80,7 +80,7 @@ impl<R> Job<R> {
     }
 
     /// Returns the ID, by which [`App::job`] finds the job in any process.
-    pub fn id(&self) -> &TaskId {
+    pub fn id(&self) -> &JobId {
         &self.id
     }
 
@@ -174,7 +174,7 @@ impl JobInfo {
 
 // The next two futures are boxed, so that they are not compiled again for each type of result.
 
-fn result<'a>(app: &'a App, id: &'a TaskId) -> BoxFuture<'a, Result<Bytes, Error>> {
+fn result<'a>(app: &'a App, id: &'a JobId) -> BoxFuture<'a, Result<Bytes, Error>> {
     Box::pin(async move {
         let (finished, cause) = match app.queue()?.result_with_cause(id).await {
             Err(error) if error.is(ErrorCode::NoNode) => return Err(missing(app, id)),
@@ -188,7 +188,7 @@ fn result<'a>(app: &'a App, id: &'a TaskId) -> BoxFuture<'a, Result<Bytes, Error
     })
 }
 
-fn info<'a>(app: &'a App, id: &'a TaskId) -> BoxFuture<'a, Result<Option<JobInfo>, Error>> {
+fn info<'a>(app: &'a App, id: &'a JobId) -> BoxFuture<'a, Result<Option<JobInfo>, Error>> {
     Box::pin(async move {
         let queue = app.queue()?;
         let (client, layout) = queue.session();
@@ -200,7 +200,7 @@ fn info<'a>(app: &'a App, id: &'a TaskId) -> BoxFuture<'a, Result<Option<JobInfo
         let report = if state == JobState::Running { queue.last_progress(id).await? } else { None };
         let last = found.head.history.last_failure.as_ref();
         Ok(Some(JobInfo {
-            name: found.function().to_owned(),
+            name: found.task().to_owned(),
             state,
             attempts,
             worker: found.worker.clone(),
@@ -213,7 +213,7 @@ fn info<'a>(app: &'a App, id: &'a TaskId) -> BoxFuture<'a, Result<Option<JobInfo
     })
 }
 
-fn missing(app: &App, id: &TaskId) -> Error {
+fn missing(app: &App, id: &JobId) -> Error {
     let problem = "it was never submitted, or its result has expired or was deleted";
     Error::new(ErrorCode::NoNode, format!("job {id} does not exist in {}: {problem}", app.root()))
 }

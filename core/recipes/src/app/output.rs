@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::App;
 use super::finite::check_finite;
 use super::job::Job;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// A value of type `T` that a job may still have to compute.
 ///
@@ -34,7 +34,7 @@ struct Encoded {
 pub(super) struct OutputParts {
     pub(super) json: String,
     /// The JSON pointer and the job of each placeholder.
-    pub(super) inputs: Vec<(String, TaskId)>,
+    pub(super) inputs: Vec<(String, JobId)>,
 }
 
 impl<T> Output<T> {

@@ -12,7 +12,7 @@ pub(crate) enum Failpoint {
     SkipOwnerCheck,
     /// Keeps holding a lock or claim after its session has ended.
     ResumeOnNewSession,
-    /// Commits guarded writes and task results without checking the claim.
+    /// Commits guarded writes and job results without checking the claim.
     CommitWithoutCheck,
     /// Guards a write for an item by the name of its claim, which the next owner reuses.
     GuardByReusedName,
@@ -28,15 +28,15 @@ pub(crate) enum Failpoint {
     DiscardOvertakenReads,
     /// Updates a schedule without checking its version.
     ScheduleWithoutVersion,
-    /// Submits a scheduled task without checking that the master is still the leader.
+    /// Submits a scheduled job without checking that the master is still the leader.
     ScheduleWithoutLead,
-    /// Lets the master retry the tasks of a vanished worker next to each other.
+    /// Lets the master retry the jobs of a vanished worker next to each other.
     RetryTogether,
-    /// Reclaims a started task as if it were an offer, without counting the attempt.
+    /// Reclaims a started job as if it were an offer, without counting the attempt.
     IgnoreStartRecord,
-    /// Makes the next assignment of a task ordinary again after its worker has vanished.
+    /// Makes the next assignment of a job ordinary again after its worker has vanished.
     RepeatOrdinary,
-    /// Makes the assignment of a task with one attempt ordinary.
+    /// Makes the assignment of a job with one attempt ordinary.
     OrdinaryOnlyAttempt,
     /// Withdraws an ordinary assignment whose start is not recorded, like an overdue offer.
     WithdrawOrdinary,
@@ -44,57 +44,57 @@ pub(crate) enum Failpoint {
     OvertakeRollback,
     /// Writes a start record that extends to the end of the last multi.
     RecordWholeMulti,
-    /// Frees the slot of a revoked task while its handler is still running.
+    /// Frees the slot of a revoked job while its handler is still running.
     FreeRevokedSlot,
-    /// Lets a new master ignore the running tasks of a limit key.
-    ForgetRunningTasks,
+    /// Lets a new master ignore the running jobs of a limit key.
+    ForgetRunningJobs,
     /// Lets a new master ignore the recent starts of a limit key.
     ForgetRecentStarts,
-    /// Lets a new master ignore the pauses and limits of functions.
-    ForgetFunctionControls,
+    /// Lets a new master ignore the pauses and limits of tasks.
+    ForgetTaskControls,
     /// Keeps a worker from reporting the limit keys of revoked handlers that are still running.
     HideRevokedHandlers,
-    /// Sends a task again if the search after a lost reply has not found it.
+    /// Sends a job again if the search after a lost reply has not found it.
     ResendUnproven,
-    /// Returns the task that a key names without checking that the task exists.
+    /// Returns the job that a key names without checking that the job exists.
     TrustDanglingKey,
     /// Identifies a key by its version, which a recreated key repeats.
     UnguardedKey,
-    /// Lets submitters use the part of a quota that accepted tasks need.
+    /// Lets submitters use the part of a quota that accepted jobs need.
     FillQuota,
     /// Keeps a worker from marking an assignment whose outcome is waiting for room.
     HideEndedAttempt,
-    /// Lets the master assign a task without waiting for its inputs.
+    /// Lets the master assign a job without waiting for its inputs.
     IgnoreInputs,
     /// Treats an input that has a dead letter as unfinished.
     IgnoreFailedInput,
-    /// Passes the results of a task's inputs in the order of their IDs.
+    /// Passes the results of a job's inputs in the order of their IDs.
     SortInputs,
-    /// Lets retention delete the results that unfinished tasks need.
+    /// Lets retention delete the results that unfinished jobs need.
     IgnorePins,
-    /// Retries a task without reviving the tasks that failed because of it.
+    /// Retries a job without reviving the jobs that failed because of it.
     RetryAlone,
-    /// Creates a dead letter without submitting its `on_failure` task.
-    SkipFailureTask,
-    /// Runs the handler of a revived task again although it has returned an output.
+    /// Creates a dead letter without submitting its `on_failure` job.
+    SkipFailureJob,
+    /// Runs the handler of a revived job again although it has returned an output.
     RerunReturnedHandler,
-    /// Retries a task without the inputs that have made it fail.
+    /// Retries a job without the inputs that have made it fail.
     RetryWithoutCauses,
-    /// Lets a retry revive the cancelled inputs of its task.
+    /// Lets a retry revive the cancelled inputs of its job.
     ReviveCancelled,
-    /// Lets retention delete the inputs of a failed task.
+    /// Lets retention delete the inputs of a failed job.
     DropInputsOfFailed,
-    /// Revives a task although an unfinished task has its key.
+    /// Revives a job although an unfinished job has its key.
     RetryIgnoresKey,
-    /// Revives a scheduled task although another run is unfinished.
+    /// Revives a scheduled job although another run is unfinished.
     RetryIgnoresOverlap,
-    /// Revives a task without its limit.
+    /// Revives a job without its limit.
     RetryDropsLimit,
-    /// Keeps a worker from reporting the tasks of revoked handlers that are still running.
+    /// Keeps a worker from reporting the jobs of revoked handlers that are still running.
     HideCancelledHandlers,
     /// Treats an input as missing once its result is deleted, even for `after`.
     AfterNeedsResult,
-    /// Deletes a task that has no result without recording that.
+    /// Deletes a job that has no result without recording that.
     SkipDiscards,
     /// Lets a replay give new IDs in a queue with workflows.
     ReplayRenames,
@@ -106,19 +106,19 @@ pub(crate) enum Failpoint {
     IgnoreReceiptEpoch,
     /// Removes receipts early although their rows may not have been deleted.
     TrimHeldReceipts,
-    /// Deletes the assignment of a cancelled task although its worker knows marks.
+    /// Deletes the assignment of a cancelled job although its worker knows marks.
     CancelDeletesAssignment,
     /// Lets a last attempt continue in an outage although its end frees a key or a schedule.
     OutageIgnoresSuccessors,
-    /// Keeps the key of an expired record that another task still needs.
+    /// Keeps the key of an expired record that another job still needs.
     KeepSparedKey,
     /// Keeps a version of an App from declaring again when another version has ended.
     DeclareOnlyAtStart,
-    /// Starts a task again although a later one has replaced it.
+    /// Starts a job again although a later one has replaced it.
     RestartReplaced,
     /// Lets a partitioner's run release a revoked item while its work is still running.
     ReleaseRunningItem,
-    /// Starts a task although the hold for one of its abilities has ended.
+    /// Starts a job although the hold for one of its abilities has ended.
     StartWithoutHold,
     /// Lets `provide` return while a handler that needs its ability is still running.
     MoveRunningShard,
@@ -149,9 +149,9 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::OvertakeRollback => "overtake-rollback",
         Failpoint::RecordWholeMulti => "record-whole-multi",
         Failpoint::FreeRevokedSlot => "free-revoked-slot",
-        Failpoint::ForgetRunningTasks => "forget-running-tasks",
+        Failpoint::ForgetRunningJobs => "forget-running-tasks",
         Failpoint::ForgetRecentStarts => "forget-recent-starts",
-        Failpoint::ForgetFunctionControls => "forget-function-controls",
+        Failpoint::ForgetTaskControls => "forget-function-controls",
         Failpoint::HideRevokedHandlers => "hide-revoked-handlers",
         Failpoint::ResendUnproven => "resend-unproven",
         Failpoint::TrustDanglingKey => "trust-dangling-key",
@@ -163,7 +163,7 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::SortInputs => "sort-inputs",
         Failpoint::IgnorePins => "ignore-pins",
         Failpoint::RetryAlone => "retry-alone",
-        Failpoint::SkipFailureTask => "skip-failure-task",
+        Failpoint::SkipFailureJob => "skip-failure-task",
         Failpoint::RerunReturnedHandler => "rerun-returned-handler",
         Failpoint::RetryWithoutCauses => "retry-without-causes",
         Failpoint::ReviveCancelled => "revive-cancelled",

@@ -5,9 +5,9 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The number of tasks above which a structure is not checked. The tests of large backlogs would
+/// The number of jobs above which a structure is not checked. The tests of large backlogs would
 /// otherwise take quadratic time.
-const MAX_CHECKED_TASKS: usize = 256;
+const MAX_CHECKED_JOBS: usize = 256;
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(cfg!(test));
 
@@ -16,7 +16,7 @@ pub fn enable_invariant_checks() {
     IS_ENABLED.store(true, Ordering::Relaxed);
 }
 
-/// Returns `true` if a structure that holds this number of tasks must check itself.
-pub(crate) fn should_check(tasks: usize) -> bool {
-    cfg!(debug_assertions) && IS_ENABLED.load(Ordering::Relaxed) && tasks <= MAX_CHECKED_TASKS
+/// Returns `true` if a structure that holds this number of jobs must check itself.
+pub(crate) fn should_check(jobs: usize) -> bool {
+    cfg!(debug_assertions) && IS_ENABLED.load(Ordering::Relaxed) && jobs <= MAX_CHECKED_JOBS
 }

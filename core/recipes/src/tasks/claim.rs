@@ -1,4 +1,4 @@
-//! Task distribution without a master, where workers claim tasks directly from the queue.
+//! Job distribution without a master, where workers claim jobs directly from the queue.
 
 pub(crate) mod claim;
 pub(crate) mod claimants;

@@ -1,4 +1,4 @@
-//! The public handles through which applications submit, follow and manage tasks and schedules.
+//! The public handles through which applications submit, follow and manage jobs and schedules.
 
 pub(crate) mod batch;
 pub(crate) mod progress;

@@ -2,7 +2,7 @@
 //!
 //! A client can only list all children of a znode at once, which is too slow for a page that polls
 //! a long queue. An [`Inspector`] therefore reads through a [`TreeReader`], which the server
-//! implements on its own tree. The reads are not one snapshot, so a task that moves meanwhile can
+//! implements on its own tree. The reads are not one snapshot, so a job that moves meanwhile can
 //! be counted twice or not at all.
 
 mod backlog;
@@ -27,7 +27,7 @@ pub use backlog::{BacklogCount, BacklogView};
 use bytes::Bytes;
 pub use dependents::Dependents;
 pub use jobs::{JobCounts, JobFilter, JobReader, JobView};
-pub use keyed::KeyedTask;
+pub use keyed::KeyedJob;
 pub use load::QueueLoad;
 pub use overview::Overview;
 use pinfold_client::{Error, ErrorCode, Stat, path};
@@ -35,8 +35,8 @@ pub use schedules::ScheduleView;
 pub use search::{JobIds, JobPage, JobQuery};
 pub use summary::{QueueSummary, QueueTotals};
 pub use survey::QueueSurvey;
-pub use task::TaskDetails;
-pub use task::related::RelatedTask;
+pub use task::JobDetails;
+pub use task::related::RelatedJob;
 pub use workers::WorkerView;
 pub use workflow::WorkflowView;
 
@@ -45,9 +45,9 @@ use crate::tasks::layout::Layout;
 pub use crate::tasks::model::selection::JobSelection;
 pub use crate::tasks::model::selection::text::{SearchScope, TextSearch};
 pub use crate::tasks::model::state::JobState;
-use crate::tasks::model::task::TaskState;
+use crate::tasks::model::task::Place;
 pub use crate::tasks::operations::retry::lost_inputs::lost_inputs;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// The maximum number of children that one call to [`TreeReader::children`] returns.
 const BATCH: usize = 256;
@@ -115,7 +115,7 @@ impl<'a> Inspector<'a> {
     pub fn open(tree: &'a dyn TreeReader, root: &str) -> Result<Inspector<'a>, Error> {
         path::validate(root).map_err(|error| invalid_argument(error.to_string()))?;
         let layout = Layout::new(root);
-        let parents = [layout.master(), layout.workers(), layout.tasks(), layout.assign()];
+        let parents = [layout.master(), layout.workers(), layout.jobs(), layout.assign()];
         let mut created = Stat::default();
         for path in [root].into_iter().chain(parents.iter().map(String::as_str)) {
             let Some(StoredZnode { stat, .. }) = tree.get(path)? else {
@@ -129,8 +129,8 @@ impl<'a> Inspector<'a> {
         Ok(Inspector { tree, layout, created })
     }
 
-    /// Returns the path of the znode under which the tasks in `state` are stored.
-    pub fn parent_path(&self, state: TaskState) -> String {
+    /// Returns the path of the znode under which the jobs in `state` are stored.
+    pub fn parent_path(&self, state: Place) -> String {
         state.parent(&self.layout)
     }
 
@@ -139,12 +139,12 @@ impl<'a> Inspector<'a> {
         self.layout.schedule(name)
     }
 
-    /// Returns the path of the znode that holds a task.
+    /// Returns the path of the znode that holds a job.
     ///
     /// # Errors
-    /// Returns `NO_NODE` if the task does not exist.
-    pub fn task_path(&self, task: &TaskId) -> Result<String, Error> {
-        Ok(self.locate(task)?.path(&self.layout))
+    /// Returns `NO_NODE` if the job does not exist.
+    pub fn job_path(&self, job: &JobId) -> Result<String, Error> {
+        Ok(self.locate(job)?.path(&self.layout))
     }
 
     /// Returns all children of `path` in ascending order, reading them in batches.

@@ -6,7 +6,7 @@
 //! runtime.
 //!
 //! The queue runs no handler. Each call adds its consequences to the caller's [`Agenda`], and the
-//! caller takes those [`Step`]s one by one. A task therefore runs in the thread of the call that
+//! caller takes those [`Step`]s one by one. A job therefore runs in the thread of the call that
 //! made it ready, and a handler can call the queue again with an agenda of its own.
 //!
 //! It differs from a real queue on purpose in that delays, backoffs, priorities, deadlines, limits

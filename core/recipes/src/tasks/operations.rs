@@ -1,4 +1,4 @@
-//! The reads and writes that concern one task or one batch, such as a submission or a settlement.
+//! The reads and writes that concern one job or one batch, such as a submission or a settlement.
 //!
 //! The actors and the handles share them.
 //!

@@ -1,4 +1,4 @@
-//! The worker, which runs the tasks that a master assigns to it.
+//! The worker, which runs the jobs that a master assigns to it.
 
 pub(crate) mod assignment;
 pub(crate) mod details;

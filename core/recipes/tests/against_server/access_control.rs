@@ -78,8 +78,8 @@ async fn use_data_recipes(client: &Client) -> Handles {
     vec![Box::new((counter, member, partitioner, node, queue, consumption))]
 }
 
-/// Moves tasks through every state. The submitter, master and worker have different identities.
-async fn use_task_recipes(submitter: &Client, master: &Client, worker: &Client) -> Handles {
+/// Moves jobs through every state. The submitter, master and worker have different identities.
+async fn use_job_recipes(submitter: &Client, master: &Client, worker: &Client) -> Handles {
     let queue = TaskQueue::new(submitter.clone(), "/team/jobs");
     let master = start_master(master, "/team/jobs", "m").await;
     let assigned = start_worker(worker, "/team/jobs", "w", 1).await;
@@ -149,7 +149,7 @@ async fn no_recipe_creates_a_znode_that_another_identity_can_access() {
     let _handles = (
         use_synchronization_recipes(&app).await,
         use_data_recipes(&app).await,
-        use_task_recipes(&app, &master, &worker).await,
+        use_job_recipes(&app, &master, &worker).await,
     );
 
     app.create("/team/open", "", CreateMode::Persistent, &Acl::open_unsafe()).await.unwrap();
@@ -195,7 +195,7 @@ async fn clients_without_a_default_acl_give_every_znode_the_acl_of_the_queue() {
     let outsider = connect(&server, "outsider", Acl::open_unsafe()).await;
     let mut leaked = outsider.add_watch("/team", AddWatchMode::PersistentRecursive).await.unwrap();
 
-    let _handles = use_task_recipes(app, &clients[1], &clients[2]).await;
+    let _handles = use_job_recipes(app, &clients[1], &clients[2]).await;
 
     // The first event that the outsider receives must be that of this open znode.
     app.create("/team/jobs/own", "", CreateMode::Persistent, &Acl::open_unsafe()).await.unwrap();
@@ -253,9 +253,9 @@ async fn public_queue_with_an_administrator_takes_jobs() {
     let client = connect(&server, "web", Acl::open_unsafe()).await;
     client.create("/jobs", "", CreateMode::Persistent, &acl).await.unwrap();
     let queue = TaskQueue::new(client, "/jobs");
-    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.unwrap();
+    let job = queue.submit_with(Bytes::new(), TaskOptions::new()).await.unwrap();
     queue.claim("w").await.unwrap().complete(Bytes::new()).await.unwrap();
-    assert!(queue.result(&task).await.unwrap().result.is_ok());
+    assert!(queue.result(&job).await.unwrap().result.is_ok());
 }
 
 #[tokio::test]
@@ -268,7 +268,7 @@ async fn worker_that_loses_the_acl_stores_its_outcome_privately_and_fails() {
     let _master = start_master(&owner, "/jobs", "m").await;
     let web = connect(&server, "web", Acl::open_unsafe()).await;
     let worker = start_worker(&web, "/jobs", "w", 1).await;
-    let task = pinfold_recipes::submit(&owner, "/jobs", "").await.unwrap();
+    let job = pinfold_recipes::submit(&owner, "/jobs", "").await.unwrap();
     let assignment = next_assignment(&worker).await;
 
     let reduced = [team[0].clone(), Acl { perms: Perms::ALL & !Perms::ADMIN, ..team[1].clone() }];
@@ -278,7 +278,7 @@ async fn worker_that_loses_the_acl_stores_its_outcome_privately_and_fails() {
 
     assert!(worker.next().await.is_none());
     assert!(worker.stop().await.unwrap_err().is(NoAuth));
-    assert_eq!(owner.get_acl(&format!("/jobs/results/{task}")).await.unwrap().0, team);
+    assert_eq!(owner.get_acl(&format!("/jobs/results/{job}")).await.unwrap().0, team);
 }
 
 #[tokio::test]
@@ -291,13 +291,13 @@ async fn reads_create_no_queue() {
     assert_eq!(queue.forget_results(std::time::Duration::ZERO).await.unwrap(), 0);
     assert_eq!(client.exists("/jobs").await.unwrap(), None);
 
-    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.unwrap();
+    let job = queue.submit_with(Bytes::new(), TaskOptions::new()).await.unwrap();
     queue.claim("w").await.unwrap().complete(Bytes::new()).await.unwrap();
-    assert_eq!(results.next().await.unwrap().unwrap().task, task);
+    assert_eq!(results.next().await.unwrap().unwrap().job, job);
 }
 
 #[tokio::test]
-async fn task_runs_once_its_acl_is_repaired() {
+async fn job_runs_once_its_acl_is_repaired() {
     let server = Server::start().unwrap();
     let mut warnings = Warnings::collect();
     let team = vec![entry_for(&server, "shop").await, entry_for(&server, "web").await];
@@ -306,7 +306,7 @@ async fn task_runs_once_its_acl_is_repaired() {
     let _master = start_master(&shop, "/assigned", "m").await;
     let worker = start_worker(&shop, "/assigned", "w", 1).await;
     let claims = TaskQueue::new(shop.clone(), "/claimed");
-    // After one task, the master and the claiming worker have listed their queues.
+    // After one job, the master and the claiming worker have listed their queues.
     for root in ["/assigned", "/claimed"] {
         pinfold_recipes::submit(&shop, root, "").await.unwrap();
     }
@@ -316,8 +316,8 @@ async fn task_runs_once_its_acl_is_repaired() {
 
     let mut paths = Vec::new();
     for root in ["/assigned", "/claimed"] {
-        let task = pinfold_recipes::submit(&web, root, "").await.unwrap();
-        paths.push(format!("{root}/tasks/{task}"));
+        let job = pinfold_recipes::submit(&web, root, "").await.unwrap();
+        paths.push(format!("{root}/tasks/{job}"));
     }
     warnings.wait_for("NO_AUTH").await;
     for path in paths {

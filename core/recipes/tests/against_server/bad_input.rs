@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, MultiOp, Options};
 use pinfold_recipes::{
-    Cause, MAX_PAYLOAD, MasterEvent, TaskId, TaskOptions, TaskQueue, Worker, WorkerOptions,
+    Cause, JobId, MAX_PAYLOAD, MasterEvent, TaskOptions, TaskQueue, Worker, WorkerOptions,
 };
 use pinfold_server::embedded::Server;
 
@@ -39,8 +39,8 @@ async fn set_permissions(client: &Client, path: &str, perms: i32) {
 /// Creates a task queue at `root` and adds foreign znodes to it.
 async fn queue_with_foreign_znodes(client: &Client, root: &str) -> TaskQueue {
     let queue = TaskQueue::new(client.clone(), root);
-    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
-    assert!(queue.cancel(&task, "not needed").await.unwrap());
+    let job = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
+    assert!(queue.cancel(&job, "not needed").await.unwrap());
     let foreign = [
         ("notes", "hello"),
         ("tasks/readme", "hello"),
@@ -71,11 +71,11 @@ async fn masters_and_workers_ignore_foreign_znodes() {
     wait_until_elected(&leader).await;
     let w = spawn_echo_worker(start_worker(&fixture.client().await, &root, "w", 4).await);
     for text in ["one", "two", "three"] {
-        let task = queue.submit_with(body(text), without_backoff(1)).await.unwrap();
-        assert_eq!(queue.result(&task).await.unwrap().result, Ok(body(text)));
+        let job = queue.submit_with(body(text), without_backoff(1)).await.unwrap();
+        assert_eq!(queue.result(&job).await.unwrap().result, Ok(body(text)));
     }
     // The malformed assignment of the missing worker becomes a dead letter.
-    let malformed = TaskId::parse("t-0000000007").unwrap();
+    let malformed = JobId::parse("t-0000000007").unwrap();
     queue.result(&malformed).await.unwrap();
     let letter = queue.dead_letter(&malformed).await.unwrap().unwrap();
     assert_eq!((letter.cause, &letter.payload), (Cause::Unreadable, &body("no record")));
@@ -93,22 +93,22 @@ async fn claims_ignore_foreign_znodes() {
     let root = fixture.root("queue");
     let client = fixture.client().await;
     let queue = queue_with_foreign_znodes(&client, &root).await;
-    // Add a task that is not a valid record, and a task that cannot be deleted.
+    // Add a job that is not a valid record, and a job that cannot be deleted.
     create(&client, &format!("{root}/tasks/t-0000000003"), "what").await;
     create(&client, &format!("{root}/tasks/t-0000000004"), "{\"attempt\":1}\n").await;
     create(&client, &format!("{root}/tasks/t-0000000004/child"), "").await;
-    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
+    let job = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     let claim = queue.claim("w").await.unwrap();
-    assert_eq!(claim.task, task);
+    assert_eq!(claim.job, job);
     claim.complete(Bytes::new()).await.unwrap();
-    let malformed = TaskId::parse("t-0000000003").unwrap();
+    let malformed = JobId::parse("t-0000000003").unwrap();
     let letter = queue.dead_letter(&malformed).await.unwrap().unwrap();
     assert_eq!(letter.cause, Cause::Unreadable);
     assert!(letter.reason.starts_with("not a record"), "{}", letter.reason);
-    // A malformed task can be replayed, with its raw data as the payload.
+    // A malformed job can be replayed, with its raw data as the payload.
     let again = queue.replay(&malformed).await.unwrap();
     let claim = queue.claim("w").await.unwrap();
-    assert_eq!((&claim.task, &claim.payload), (&again, &body("what")));
+    assert_eq!((&claim.job, &claim.payload), (&again, &body("what")));
 }
 
 #[tokio::test]
@@ -119,12 +119,12 @@ async fn worker_dead_letters_a_malformed_assignment_and_continues() {
     let w = start_worker(&client, &root, "w", 4).await;
     create(&client, &format!("{root}/assign/w/t-0000000009"), "no record").await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let malformed = TaskId::parse("t-0000000009").unwrap();
+    let malformed = JobId::parse("t-0000000009").unwrap();
     let result = queue.result(&malformed).await.unwrap();
     assert!(result.result.unwrap_err().starts_with("not a record"));
     let _leader = start_master(&client, &root, "m").await;
-    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
-    assert_eq!(next_assignment(&w).await.task, task);
+    let job = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
+    assert_eq!(next_assignment(&w).await.task, job);
 }
 
 #[tokio::test]
@@ -155,7 +155,7 @@ async fn forbidden_root_error_includes_the_path() {
 }
 
 #[tokio::test]
-async fn task_can_be_failed_after_its_result_is_rejected() {
+async fn job_can_be_failed_after_its_result_is_rejected() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -164,37 +164,37 @@ async fn task_can_be_failed_after_its_result_is_rejected() {
     let w = start_worker(&fixture.client().await, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
     set_permissions(&client, &format!("{root}/results"), READ + ADMIN).await;
-    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
+    let job = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     let held = next_assignment(&w).await;
     let error = w.complete(&held, body("r")).await.unwrap_err();
-    assert_eq!((error.name(), error.path()), ("NO_AUTH", Some(&*format!("{root}/results/{task}"))));
+    assert_eq!((error.name(), error.path()), ("NO_AUTH", Some(&*format!("{root}/results/{job}"))));
     let large = w.complete(&held, vec![0; MAX_PAYLOAD + 1].into()).await.unwrap_err();
-    let assignment = format!("{root}/assign/w/{task}");
+    let assignment = format!("{root}/assign/w/{job}");
     assert_eq!((large.name(), large.path()), ("INVALID_ARGUMENT", Some(&*assignment)));
-    assert!(large.message().contains(task.as_str()), "{large}");
+    assert!(large.message().contains(job.as_str()), "{large}");
     // The worker still holds the assignment.
     w.fail(&held, error.to_string()).await.unwrap();
-    let reason = queue.result(&task).await.unwrap().result.unwrap_err();
-    assert!(reason.contains(&format!("{root}/results/{task}")), "{reason}");
-    // The server rejects the commit, and we then drop the claim. The task must fail with the
+    let reason = queue.result(&job).await.unwrap().result.unwrap_err();
+    assert!(reason.contains(&format!("{root}/results/{job}")), "{reason}");
+    // The server rejects the commit, and we then drop the claim. The job must fail with the
     // server's error as its reason.
     let claims = TaskQueue::new(fixture.client().await, &root);
     w.stop().await.unwrap();
-    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
+    let job = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     let claim = claims.claim("c").await.unwrap();
     claim.complete(body("r")).await.unwrap_err();
     drop(claim);
-    let reason = queue.result(&task).await.unwrap().result.unwrap_err();
-    assert!(reason.contains(&format!("{root}/results/{task}")), "{reason}");
+    let reason = queue.result(&job).await.unwrap().result.unwrap_err();
+    assert!(reason.contains(&format!("{root}/results/{job}")), "{reason}");
     set_permissions(&client, &format!("{root}/results"), ALL).await;
-    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
+    let job = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     let claim = claims.claim("c").await.unwrap();
     claim.complete(body("r")).await.unwrap();
-    assert!(queue.result(&task).await.unwrap().result.is_ok());
+    assert!(queue.result(&job).await.unwrap().result.is_ok());
 }
 
 #[tokio::test]
-async fn unreadable_task_does_not_block_other_tasks() {
+async fn unreadable_job_does_not_block_other_jobs() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -209,7 +209,7 @@ async fn unreadable_task_does_not_block_other_tasks() {
     w.complete(&held, Bytes::new()).await.unwrap();
     loop {
         match leader.next().await.unwrap() {
-            MasterEvent::Completed { task, .. } => break assert_eq!(task, second),
+            MasterEvent::Completed { task: job, .. } => break assert_eq!(job, second),
             MasterEvent::Deposed { reason } => panic!("{reason}"),
             _ => {}
         }
@@ -217,7 +217,7 @@ async fn unreadable_task_does_not_block_other_tasks() {
     w.stop().await.unwrap();
     leader.stop().await.unwrap();
     let third = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
-    assert_eq!(queue.claim("c").await.unwrap().task, third);
+    assert_eq!(queue.claim("c").await.unwrap().job, third);
 }
 
 #[tokio::test]
@@ -235,7 +235,7 @@ async fn batch_error_identifies_the_oversized_payload() {
 }
 
 /// Masters, workers and claims must skip znodes that they cannot read. This applies to the znodes
-/// of workers, tasks, results and dead letters.
+/// of workers, jobs, results and dead letters.
 #[tokio::test]
 async fn unreadable_znodes_are_skipped() {
     let fixture = Fixture::start();
@@ -260,14 +260,14 @@ async fn unreadable_znodes_are_skipped() {
         owner.create(&path, "", CreateMode::Persistent, &acl).await.unwrap();
     }
     let claim = queue.claim("c").await.unwrap();
-    assert_eq!(claim.task, first);
+    assert_eq!(claim.job, first);
     claim.release().await.unwrap();
     let leader = start_master(&client, &root, "m").await;
     wait_until_elected(&leader).await;
     let w = spawn_echo_worker(start_worker(&fixture.client().await, &root, "w", 4).await);
     let next = queue.submit_with(body("next"), without_backoff(1)).await.unwrap();
-    for (task, result) in [(&first, "first"), (&next, "next")] {
-        assert_eq!(queue.result(task).await.unwrap().result, Ok(body(result)));
+    for (job, result) in [(&first, "first"), (&next, "next")] {
+        assert_eq!(queue.result(job).await.unwrap().result, Ok(body(result)));
     }
     let mut results = queue.results();
     let received = [results.next().await, results.next().await].map(|result| result.unwrap());
@@ -279,13 +279,13 @@ async fn unreadable_znodes_are_skipped() {
 
 /// A result replaces its assignment, so it needs no additional znode.
 #[tokio::test]
-async fn task_can_be_completed_when_the_znode_quota_is_full() {
+async fn job_can_be_completed_when_the_znode_quota_is_full() {
     // Always use an embedded server, because ZooKeeper does not enforce quotas by default.
     let builder = Server::builder().property("enforceQuota", "true").unwrap();
     let server = builder.start().unwrap();
     let client = Client::connect(Options::new(server.address())).await.unwrap();
     let queue = TaskQueue::new(client.clone(), "/app");
-    let task = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
+    let job = queue.submit_with(body("p"), without_backoff(1)).await.unwrap();
     let claim = queue.claim("w").await.unwrap();
     let count = client.get_all_children_number("/app").await.unwrap() + 1;
     let limits = format!("count=-1,bytes=-1=;countHardLimit={count}");
@@ -296,10 +296,10 @@ async fn task_can_be_completed_when_the_znode_quota_is_full() {
         created.unwrap();
     }
     claim.complete(body("r")).await.unwrap();
-    assert_eq!(queue.result(&task).await.unwrap().result.unwrap(), "r");
+    assert_eq!(queue.result(&job).await.unwrap().result.unwrap(), "r");
 }
 
-/// A client that may not delete tasks gets an error instead of waiting forever.
+/// A client that may not delete jobs gets an error instead of waiting forever.
 #[tokio::test]
 async fn claim_without_permission_returns_no_auth() {
     let fixture = Fixture::start();
@@ -314,10 +314,10 @@ async fn claim_without_permission_returns_no_auth() {
     drop(queue.claim("w").await.unwrap());
 }
 
-/// One task cannot be moved to the dead letters, and another cannot be reclaimed. They must not
-/// block the remaining tasks.
+/// One job cannot be moved to the dead letters, and another cannot be reclaimed. They must not
+/// block the remaining jobs.
 #[tokio::test]
-async fn immovable_tasks_do_not_block_other_tasks() {
+async fn immovable_jobs_do_not_block_other_jobs() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let client = fixture.client().await;
@@ -328,18 +328,18 @@ async fn immovable_tasks_do_not_block_other_tasks() {
     set_permissions(&client, &format!("{root}/dead"), READ | ADMIN).await;
     let stuck = queue.submit_with(body("stuck"), without_backoff(1)).await.unwrap();
     let orphaned = queue.submit_with(body("left"), without_backoff(2)).await.unwrap();
-    // A worker claims both tasks and disappears. One of its assignments has a foreign child.
+    // A worker claims both jobs and disappears. One of its assignments has a foreign child.
     let gone = fixture.client().await;
     let elsewhere = TaskQueue::new(gone.clone(), &root);
     for expected in [&stuck, &orphaned] {
         let claim = elsewhere.claim("gone").await.unwrap();
-        assert_eq!(claim.task, *expected);
+        assert_eq!(claim.job, *expected);
         std::mem::forget(claim);
     }
     create(&client, &format!("{root}/assign/gone/{stuck}/child"), "").await;
     gone.close().await.unwrap();
     let claim = queue.claim("w").await.unwrap();
-    assert_eq!((&claim.task, claim.attempt), (&orphaned, 2));
+    assert_eq!((&claim.job, claim.attempt), (&orphaned, 2));
     assert!(client.exists(&format!("{root}/tasks/{late}")).await.unwrap().is_some());
 }
 
@@ -359,7 +359,7 @@ async fn master_loads_more_znodes_than_the_in_flight_limit() {
         ttl_ms: 0,
     };
     let count = 400;
-    let orphaned = (0..count).map(|task| create(format!("{root}/assign/gone/t-{task:010}")));
+    let orphaned = (0..count).map(|job| create(format!("{root}/assign/gone/t-{job:010}")));
     let malformed = (0..count).map(|worker| create(format!("{root}/workers/w{worker}")));
     client.multi(orphaned.chain(malformed).collect()).await.unwrap();
     let options = Options { in_flight_limit: 300, ..Options::new(&fixture.hosts) };

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, Options, Perms};
 use pinfold_recipes::internal::inspect::JobReader;
 use pinfold_recipes::{
-    Group, Lock, Queue, TaskId, TaskOptions, TaskQueue, TaskState, TreeCache, copy_tree,
-    delete_tree, ensure_path, max_payload,
+    Group, JobId, Lock, Place, Queue, TaskOptions, TaskQueue, TreeCache, copy_tree, delete_tree,
+    ensure_path, max_payload,
 };
 use pinfold_server::embedded::Server;
 
@@ -63,16 +63,16 @@ async fn listings_exceed_the_in_flight_limit() {
 }
 
 #[tokio::test]
-async fn status_of_a_waiting_task_fits_a_small_in_flight_limit() {
+async fn status_of_a_waiting_job_fits_a_small_in_flight_limit() {
     let fixture = Fixture::start();
     let root = fixture.root("status");
     let submitter = TaskQueue::new(fixture.client().await, &root);
-    let tasks = submitter.submit_many(vec![Bytes::new()]).await.unwrap();
+    let jobs = submitter.submit_many(vec![Bytes::new()]).await.unwrap();
     for in_flight_limit in 3..=5 {
         let options = Options { in_flight_limit, ..Options::new(&fixture.hosts) };
         let queue = TaskQueue::new(Client::connect(options).await.unwrap(), &root);
-        let status = queue.status(&tasks[0]).await.unwrap().unwrap();
-        assert_eq!(status.state, TaskState::Waiting);
+        let status = queue.status(&jobs[0]).await.unwrap().unwrap();
+        assert_eq!(status.state, Place::Waiting);
     }
 }
 
@@ -85,7 +85,7 @@ async fn counts_fit_a_small_in_flight_limit() {
         submitter.submit_batch_with(vec![(Bytes::new(), options); count]).await.unwrap()
     };
     let due = submit(TaskOptions::new(), 1_000).await;
-    let blocked = TaskOptions::new().after(due[..2].iter().map(TaskId::as_str));
+    let blocked = TaskOptions::new().after(due[..2].iter().map(JobId::as_str));
     submit(blocked, 300).await;
     submit(TaskOptions::new().delay(Duration::from_secs(3_600)), 3_000).await;
     submitter.cancel(&due[999], "").await.unwrap();
@@ -113,12 +113,12 @@ async fn master_scans_more_workers_than_its_in_flight_limit() {
     let limited = Client::connect(options).await.unwrap();
     let _master = start_master(&limited, &root, "m").await;
     let queue = TaskQueue::new(client, &root);
-    let tasks = queue.submit_many(vec![Bytes::from("x")]).await.unwrap();
-    assert_eq!(all_results(&queue, &tasks).await, ["x"]);
+    let jobs = queue.submit_many(vec![Bytes::from("x")]).await.unwrap();
+    assert_eq!(all_results(&queue, &jobs).await, ["x"]);
 }
 
 #[tokio::test]
-async fn master_and_worker_handle_more_tasks_than_their_in_flight_limit() {
+async fn master_and_worker_handle_more_jobs_than_their_in_flight_limit() {
     let fixture = Fixture::start();
     let client = fixture.client().await;
     let options = Options { in_flight_limit: 32, ..Options::new(&fixture.hosts) };
@@ -162,9 +162,9 @@ async fn payload_limit_follows_max_request() {
     assert_eq!(queue.claim("w").await.unwrap().payload.len(), 2_048_577);
 }
 
-/// Each burst of 64 tasks or results exceeds the limit of the recipes' own watches.
+/// Each burst of 64 jobs or results exceeds the limit of the recipes' own watches.
 #[tokio::test]
-async fn tasks_complete_although_watches_overflow() {
+async fn jobs_complete_although_watches_overflow() {
     let fixture = Fixture::start();
     let root = fixture.root("jobs");
     let options = Options { unread_event_limit: 16, ..Options::new(&fixture.hosts) };
@@ -172,6 +172,6 @@ async fn tasks_complete_although_watches_overflow() {
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     spawn_echo_worker(start_worker(&client, &root, "w", 64).await);
-    let tasks = queue.submit_many(vec![Bytes::from("x"); 64]).await.unwrap();
-    assert_eq!(all_results(&queue, &tasks).await, ["x"; 64]);
+    let jobs = queue.submit_many(vec![Bytes::from("x"); 64]).await.unwrap();
+    assert_eq!(all_results(&queue, &jobs).await, ["x"; 64]);
 }

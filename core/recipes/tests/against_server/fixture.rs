@@ -6,7 +6,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Client, Options, SessionState};
 use pinfold_recipes::{
-    Assignment, Master, MasterEvent, MasterOptions, TaskId, TaskQueue, Worker, WorkerEvent,
+    Assignment, JobId, Master, MasterEvent, MasterOptions, TaskQueue, Worker, WorkerEvent,
     WorkerOptions,
 };
 use pinfold_server::embedded::{Builder, Server};
@@ -156,13 +156,13 @@ pub(crate) struct ServedQueue {
 }
 
 impl ServedQueue {
-    /// Starts the master, and a worker that has these functions.
-    pub(crate) async fn start(fixture: &Fixture, functions: &[&str]) -> ServedQueue {
+    /// Starts the master, and a worker that has these tasks.
+    pub(crate) async fn start(fixture: &Fixture, tasks: &[&str]) -> ServedQueue {
         let client = fixture.client().await;
         let root = fixture.root("served");
         let master = start_master(&client, &root, "m").await;
         wait_until_elected(&master).await;
-        let abilities = functions.iter().map(|name| format!("{name}()")).collect();
+        let abilities = tasks.iter().map(|name| format!("{name}()")).collect();
         let options = WorkerOptions { abilities, ..WorkerOptions::new("w", 8) };
         let worker = Worker::start(&client, &root, options).await.expect("start the worker");
         ServedQueue { queue: TaskQueue::new(client.clone(), &root), client, root, master, worker }
@@ -174,12 +174,12 @@ impl ServedQueue {
         wait_until_elected(&self.master).await;
     }
 
-    pub(crate) async fn expect_start(&self, task: &TaskId) {
-        assert_eq!(next_assignment(&self.worker).await.task, *task);
+    pub(crate) async fn expect_start(&self, job: &JobId) {
+        assert_eq!(next_assignment(&self.worker).await.task, *job);
     }
 }
 
-/// Spawns a task that completes every assignment with its own payload. It returns the number of
+/// Spawns a job that completes every assignment with its own payload. It returns the number of
 /// completed assignments when the worker stops.
 pub(crate) fn spawn_echo_worker(worker: Worker) -> JoinHandle<u64> {
     tokio::spawn(async move {
@@ -194,21 +194,21 @@ pub(crate) fn spawn_echo_worker(worker: Worker) -> JoinHandle<u64> {
     })
 }
 
-/// Waits for the results of `tasks` and returns them in the same order. Panics if a result is
+/// Waits for the results of `jobs` and returns them in the same order. Panics if a result is
 /// delivered twice.
-pub(crate) async fn all_results(queue: &TaskQueue, tasks: &[TaskId]) -> Vec<Bytes> {
+pub(crate) async fn all_results(queue: &TaskQueue, jobs: &[JobId]) -> Vec<Bytes> {
     let mut results = queue.results();
     let mut found = std::collections::HashMap::new();
-    while found.len() < tasks.len() {
+    while found.len() < jobs.len() {
         let result = results.next().await.unwrap().unwrap();
         let body = result.result.expect("the task was dead-lettered");
         assert!(
-            found.insert(result.task.clone(), body).is_none(),
+            found.insert(result.job.clone(), body).is_none(),
             "duplicate result for {}",
-            result.task
+            result.job
         );
     }
-    tasks.iter().map(|task| found[task].clone()).collect()
+    jobs.iter().map(|job| found[job].clone()).collect()
 }
 
 pub(crate) async fn children(client: &Client, path: &str) -> Vec<String> {

@@ -95,8 +95,8 @@ async fn later_calls_use_the_new_session() {
     let lock = Lock::new(client.clone(), &path("lock"));
     let counter = Counter::new(client.clone(), &path("n"));
     let queue = Queue::new(client.clone(), &path("q"));
-    let tasks = TaskQueue::new(client.clone(), &path("tasks"));
-    tasks.submit_with("first".into(), TaskOptions::new()).await.unwrap();
+    let jobs = TaskQueue::new(client.clone(), &path("tasks"));
+    jobs.submit_with("first".into(), TaskOptions::new()).await.unwrap();
     let hold = lock.acquire("first".into()).await.unwrap();
     counter.add(1).await.unwrap();
     queue.put("item").await.unwrap();
@@ -108,9 +108,9 @@ async fn later_calls_use_the_new_session() {
     assert!(again.token() > hold.token());
     assert_eq!(counter.add(1).await.unwrap(), 2);
     assert_eq!(queue.take().await.unwrap().data, "item");
-    tasks.submit_with("second".into(), TaskOptions::new()).await.unwrap();
-    assert_eq!(tasks.counts().await.unwrap().waiting, 2);
-    let claim = tasks.claim("w").await.unwrap();
+    jobs.submit_with("second".into(), TaskOptions::new()).await.unwrap();
+    assert_eq!(jobs.counts().await.unwrap().waiting, 2);
+    let claim = jobs.claim("w").await.unwrap();
     claim.complete(Bytes::new()).await.unwrap();
     tokio::time::timeout(Duration::from_secs(60), again.release()).await.unwrap().unwrap();
 }

@@ -14,8 +14,8 @@ use pinfold_recipes::app::{App, Task};
 use pinfold_recipes::internal::outbox::{Row, RowId};
 use pinfold_recipes::internal::{CallReceipts, JobBatch};
 use pinfold_recipes::{
-    Barrier, Counter, FunctionLimit, Group, LockingQueue, MAX_PAYLOAD, PriorityQueue, PurgeOptions,
-    Queue, ScheduleDefinition, Schedules, TaskId, TaskOptions, TaskQueue, Timing, delete_tree,
+    Barrier, Counter, Group, JobId, LockingQueue, MAX_PAYLOAD, PriorityQueue, PurgeOptions, Queue,
+    ScheduleDefinition, Schedules, TaskLimit, TaskOptions, TaskQueue, Timing, delete_tree,
     put_data,
 };
 use tokio::time::timeout;
@@ -59,7 +59,7 @@ impl Scene {
         }
     }
 
-    fn tasks(&self) -> TaskQueue {
+    fn jobs(&self) -> TaskQueue {
         TaskQueue::new(self.client.clone(), &self.root)
     }
 
@@ -75,13 +75,13 @@ impl Scene {
     }
 
     /// Returns a queue with two dead letters.
-    async fn dead_letters(&self) -> Result<(TaskQueue, Vec<TaskId>), Error> {
-        let queue = self.tasks();
-        let tasks = queue.submit_many(vec![Bytes::new(); 2]).await?;
-        for task in &tasks {
-            queue.cancel(task, "unwanted").await?;
+    async fn dead_letters(&self) -> Result<(TaskQueue, Vec<JobId>), Error> {
+        let queue = self.jobs();
+        let jobs = queue.submit_many(vec![Bytes::new(); 2]).await?;
+        for job in &jobs {
+            queue.cancel(job, "unwanted").await?;
         }
-        Ok((queue, tasks))
+        Ok((queue, jobs))
     }
 }
 
@@ -93,19 +93,19 @@ fn keyed() -> TaskOptions {
     TaskOptions::new().key("key")
 }
 
-async fn submit(queue: &TaskQueue) -> Result<TaskId, Error> {
+async fn submit(queue: &TaskQueue) -> Result<JobId, Error> {
     queue.submit_with(Bytes::new(), TaskOptions::new()).await
 }
 
-/// Submits a task with a key on behalf of the running task `parent`.
-async fn submit_once(queue: &TaskQueue, parent: &TaskId) -> Result<Vec<TaskId>, Error> {
+/// Submits a job with a key on behalf of the running job `parent`.
+async fn submit_once(queue: &TaskQueue, parent: &JobId) -> Result<Vec<JobId>, Error> {
     let name = CallReceipts::new(parent.clone()).take("", "", b"", "", &[]);
     JobBatch::new(vec![(Bytes::new(), keyed())])?.with_receipts(&[name])?.submit(queue).await
 }
 
-/// Waits for the result of a task that was never submitted.
+/// Waits for the result of a job that was never submitted.
 async fn expect_missing(queue: &TaskQueue) -> Result<(), Error> {
-    let missing = TaskId::parse("t-0000000009").unwrap();
+    let missing = JobId::parse("t-0000000009").unwrap();
     assert_eq!(queue.result(&missing).await.unwrap_err().name(), "NO_NODE");
     Ok(())
 }
@@ -121,11 +121,11 @@ macro_rules! cases {
 
 const CASES: &[(&str, Case)] = cases! {
     "TaskQueue::submit" => |scene| {
-        let queue = scene.tasks();
+        let queue = scene.jobs();
         scene.park(submit(&queue), submit(&queue)).await
     }
     "TaskQueue::submit that is sent again" => |scene| {
-        let queue = scene.tasks();
+        let queue = scene.jobs();
         submit(&queue).await?;
         delete_tree(&scene.client, &format!("{}/submitters", scene.root)).await?;
         scene.park(submit(&queue), submit(&queue)).await
@@ -136,13 +136,13 @@ const CASES: &[(&str, Case)] = cases! {
         scene.park(app.submit_with(RUN, (), keyed()), app.submit_with(RUN, (), keyed())).await
     }
     "JobBatch::submit with receipts" => |scene| {
-        let queue = scene.tasks();
+        let queue = scene.jobs();
         submit(&queue).await?;
         let parent = queue.claim("w").await?;
-        scene.park(submit_once(&queue, &parent.task), submit_once(&queue, &parent.task)).await
+        scene.park(submit_once(&queue, &parent.job), submit_once(&queue, &parent.job)).await
     }
     "TaskQueue::submit_rows" => |scene| {
-        let queue = scene.tasks();
+        let queue = scene.jobs();
         submit(&queue).await?;
         let id = RowId::parse(&format!("{:032x}", 1))?;
         let rows = [Row::new(&id, (b"", &keyed()), MAX_PAYLOAD)?];
@@ -198,30 +198,30 @@ const CASES: &[(&str, Case)] = cases! {
         scene.park(member.update("busy".into()), member.update("idle".into())).await
     }
     "TaskQueue::pause" => |scene| {
-        scene.park(scene.tasks().pause(), scene.tasks().resume()).await
+        scene.park(scene.jobs().pause(), scene.jobs().resume()).await
     }
     "TaskQueue::resume" => |scene| {
-        scene.park(scene.tasks().resume(), scene.tasks().resume()).await
+        scene.park(scene.jobs().resume(), scene.jobs().resume()).await
     }
     "TaskQueue::pause_function" => |scene| {
-        scene.park(scene.tasks().pause_function("f"), scene.tasks().resume_function("f")).await
+        scene.park(scene.jobs().pause_task("f"), scene.jobs().resume_task("f")).await
     }
     "TaskQueue::resume_function" => |scene| {
-        scene.park(scene.tasks().resume_function("f"), scene.tasks().pause_function("f")).await
+        scene.park(scene.jobs().resume_task("f"), scene.jobs().pause_task("f")).await
     }
     "TaskQueue::limit_function" => |scene| {
-        let queue = scene.tasks();
-        let limit = FunctionLimit::new().max_running(1);
-        scene.park(queue.limit_function("f", limit), queue.pause_function("f")).await
+        let queue = scene.jobs();
+        let limit = TaskLimit::new().max_running(1);
+        scene.park(queue.limit_task("f", limit), queue.pause_task("f")).await
     }
     "TaskQueue::pause_worker" => |scene| {
-        scene.park(scene.tasks().pause_worker("w"), scene.tasks().resume_worker("w")).await
+        scene.park(scene.jobs().pause_worker("w"), scene.jobs().resume_worker("w")).await
     }
     "TaskQueue::resume_worker" => |scene| {
-        scene.park(scene.tasks().resume_worker("w"), scene.tasks().pause_worker("w")).await
+        scene.park(scene.jobs().resume_worker("w"), scene.jobs().pause_worker("w")).await
     }
     "TaskQueue::drain_worker" => |scene| {
-        scene.park(scene.tasks().drain_worker("w"), scene.tasks().resume_worker("w")).await
+        scene.park(scene.jobs().drain_worker("w"), scene.jobs().resume_worker("w")).await
     }
     "Schedules::add" => |scene| {
         let schedules = scene.schedules().await?;
@@ -252,12 +252,12 @@ const CASES: &[(&str, Case)] = cases! {
         scene.park(barrier.remove(), barrier.set()).await
     }
     "TaskQueue::claim" => |scene| {
-        let queue = scene.tasks();
+        let queue = scene.jobs();
         queue.submit_many(vec![Bytes::new(); 2]).await?;
         scene.park(queue.claim("w"), queue.claim("w")).await
     }
     "Claim::complete" => |scene| {
-        let queue = scene.tasks();
+        let queue = scene.jobs();
         submit(&queue).await?;
         let claim = queue.claim("w").await?;
         // The report is rejected, because it follows the result.
@@ -277,7 +277,7 @@ const CASES: &[(&str, Case)] = cases! {
         scene.park(queue.purge(&waiting), queue.forget(&dead[0])).await
     }
     "TaskQueue::result" => |scene| {
-        let queue = scene.tasks();
+        let queue = scene.jobs();
         scene.park(expect_missing(&queue), expect_missing(&queue)).await
     }
 };

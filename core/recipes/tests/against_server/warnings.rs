@@ -9,7 +9,7 @@ thread_local! {
     static SENDER: RefCell<Option<UnboundedSender<String>>> = const { RefCell::new(None) };
 }
 
-/// The warnings of the current thread, which runs all tasks of a `#[tokio::test]`.
+/// The warnings of the current thread, which runs all jobs of a `#[tokio::test]`.
 pub(crate) struct Warnings(UnboundedReceiver<String>);
 
 impl Warnings {

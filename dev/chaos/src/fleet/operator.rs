@@ -9,8 +9,7 @@ use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use pinfold_client::{Client, Error};
 use pinfold_recipes::{
-    Cause, Overlap, PurgeOptions, ScheduleDefinition, Schedules, TaskId, TaskQueue, TaskState,
-    TaskStatus,
+    Cause, JobId, JobStatus, Overlap, Place, PurgeOptions, ScheduleDefinition, Schedules, TaskQueue,
 };
 use tokio::time::{sleep, timeout};
 
@@ -73,7 +72,7 @@ impl<'a> Operator<'a> {
                 computing.push(self.submit_new(&job).await?);
             }
         }
-        let have_started = |history: &History, jobs: &[TaskId]| {
+        let have_started = |history: &History, jobs: &[JobId]| {
             jobs.iter().all(|job| history.has_started(job.as_str()))
         };
         let started = self.wait_until(|history| have_started(history, &computing)).await;
@@ -104,7 +103,7 @@ impl<'a> Operator<'a> {
     }
 
     /// Submits a [`NewJob::canary`] for each language.
-    pub(super) async fn submit_canaries(&mut self, languages: &[&str]) -> Result<Vec<TaskId>> {
+    pub(super) async fn submit_canaries(&mut self, languages: &[&str]) -> Result<Vec<JobId>> {
         let mut canaries = Vec::new();
         for language in languages {
             let job = NewJob::canary(&mut self.random, language);
@@ -172,7 +171,7 @@ impl<'a> Operator<'a> {
     }
 
     /// Submits a job without a key while the servers have no fault.
-    async fn submit_new(&self, job: &NewJob) -> Result<TaskId> {
+    async fn submit_new(&self, job: &NewJob) -> Result<JobId> {
         let id = self.queue.submit_with(job.payload.clone(), job.options.clone()).await?;
         self.ledger.write(&format!("submitted {id} {}", job.terms))?;
         Ok(id)
@@ -210,7 +209,7 @@ impl<'a> Operator<'a> {
             2..6 => cancel.await.and(retry.await),
             6..9 => retry.await,
             _ => {
-                let states = [TaskState::Waiting, TaskState::Assigned, TaskState::Dead];
+                let states = [Place::Waiting, Place::Assigned, Place::Dead];
                 let options = PurgeOptions::new().states(states).only([job.clone()]);
                 self.call("purge", &job, async { Ok(self.queue.purge(&options).await? > 0) }).await
             }
@@ -221,7 +220,7 @@ impl<'a> Operator<'a> {
     async fn call(
         &self,
         action: &str,
-        job: &TaskId,
+        job: &JobId,
         call: impl Future<Output = Result<bool, Error>>,
     ) -> Result<()> {
         self.ledger.write(&format!("call {action} {job}"))?;
@@ -244,17 +243,17 @@ async fn repeat<T>(call: impl AsyncFn() -> Result<T, Error>) -> Result<T> {
     }
 }
 
-fn parse_id(job: &str) -> Result<TaskId> {
-    TaskId::parse(job).with_context(|| format!("invalid job ID {job:?} in the ledger"))
+fn parse_id(job: &str) -> Result<JobId> {
+    JobId::parse(job).with_context(|| format!("invalid job ID {job:?} in the ledger"))
 }
 
 /// Returns the state in a job's `outcome` line.
-fn describe(status: Option<TaskStatus>) -> &'static str {
+fn describe(status: Option<JobStatus>) -> &'static str {
     match status.map(|status| (status.state, status.setback)) {
         None => "missing",
-        Some((TaskState::Done, _)) => "done",
-        Some((TaskState::Dead, Some((Cause::Cancelled, _)))) => "cancelled",
-        Some((TaskState::Dead, _)) => "failed",
+        Some((Place::Done, _)) => "done",
+        Some((Place::Dead, Some((Cause::Cancelled, _)))) => "cancelled",
+        Some((Place::Dead, _)) => "failed",
         Some(_) => "unfinished",
     }
 }

@@ -10,7 +10,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use pinfold_client::{Error, ErrorCode};
 use pinfold_proto::OpCode;
 use pinfold_proto::records::{ConnectRequest, StatResponse, SyncRequest};
-use pinfold_recipes::{TaskId, TaskQueue, TaskResult};
+use pinfold_recipes::{JobId, JobResult, TaskQueue};
 use pinfold_testkit::wire::{self, Session};
 use tokio::task::JoinSet;
 
@@ -28,10 +28,10 @@ pub(super) struct LiveClients {
     holders: [Option<Holder>; 2],
     /// The queue as the waiting submitters see it.
     queue: Option<TaskQueue>,
-    issued: BTreeSet<TaskId>,
+    issued: BTreeSet<JobId>,
     /// The tasks that have not been finished yet, and the name of each one's submitter.
-    unfinished: Vec<(TaskId, String)>,
-    waiters: JoinSet<(String, Result<TaskResult, Error>)>,
+    unfinished: Vec<(JobId, String)>,
+    waiters: JoinSet<(String, Result<JobResult, Error>)>,
 }
 
 impl LiveClients {
@@ -97,7 +97,7 @@ impl LiveClients {
             tokio::time::timeout(TIMEOUT, self.waiters.join_next()).await.context(hangs)?
         {
             match waited? {
-                (name, Ok(TaskResult { result: Err(reason), .. })) if reason.ends_with(&name) => {}
+                (name, Ok(JobResult { result: Err(reason), .. })) if reason.ends_with(&name) => {}
                 (_, Err(error)) if error.is(ErrorCode::NoNode) => {}
                 (name, other) => bail!("{name} received {other:?}"),
             }

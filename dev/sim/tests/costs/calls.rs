@@ -6,7 +6,7 @@ use bytes::Bytes;
 use pinfold_client::Error;
 use pinfold_recipes::internal::inspect::{JobFilter, JobReader, JobState};
 use pinfold_recipes::{
-    KeyLimit, LeaderElection, Lock, ScheduleDefinition, Schedules, TaskId, TaskOptions, TaskQueue,
+    JobId, KeyLimit, LeaderElection, Lock, ScheduleDefinition, Schedules, TaskOptions, TaskQueue,
 };
 use tokio::time::sleep;
 
@@ -88,7 +88,7 @@ async fn runs(scene: &Scene) {
 }
 
 /// Submits 20 jobs, each of which takes the previous one's output, and returns the last.
-async fn submit_chain(scene: &Scene, options: TaskOptions) -> Result<TaskId, Error> {
+async fn submit_chain(scene: &Scene, options: TaskOptions) -> Result<JobId, Error> {
     let mut job = scene.submit(options.clone()).await?;
     for _ in 1..20 {
         let step = options.clone().inputs([("/0", job)]);
@@ -112,7 +112,7 @@ async fn workflows(scene: &Scene) {
     scene.measure("workflow, 20 waiting steps", queue.workflow(&chain)).await;
 
     let parts = queue.submit_batch_with(vec![(payload(100), unserved()); 50]).await.unwrap();
-    let group = scene.submit(unserved().after(parts.iter().map(TaskId::as_str))).await.unwrap();
+    let group = scene.submit(unserved().after(parts.iter().map(JobId::as_str))).await.unwrap();
     scene.measure("workflow, 50 waiting inputs", queue.workflow(&group)).await;
 }
 

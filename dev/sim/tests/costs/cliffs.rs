@@ -9,7 +9,7 @@ use pinfold_client::{Acl, CreateMode, ErrorCode, ErrorKind};
 use pinfold_recipes::internal::AppHost;
 use pinfold_recipes::internal::inspect::JobReader;
 use pinfold_recipes::{
-    Assignment, Overlap, PurgeOptions, RetryOutcome, ScheduleDefinition, Schedules, TaskId,
+    Assignment, JobId, Overlap, PurgeOptions, RetryOutcome, ScheduleDefinition, Schedules,
     TaskOptions,
 };
 use tokio::time::{Instant, sleep};
@@ -112,7 +112,7 @@ fn retry_of_many_scheduled_jobs_reads_the_backlog_once() {
         worker.stop().await;
         let mut runs = Vec::new();
         for number in BACKLOG..BACKLOG + SCHEDULES {
-            let run = TaskId::parse(&format!("t-{number:010}")).unwrap();
+            let run = JobId::parse(&format!("t-{number:010}")).unwrap();
             assert!(scene.queue.cancel(&run, "").await.unwrap());
             runs.push(run);
         }

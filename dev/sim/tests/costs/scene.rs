@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Client, Error, Options};
 use pinfold_recipes::internal::AppHost;
-use pinfold_recipes::{Assignment, TaskId, TaskOptions, TaskQueue};
+use pinfold_recipes::{Assignment, JobId, TaskOptions, TaskQueue};
 use tokio::sync::{Notify, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -125,12 +125,12 @@ impl Scene {
         RunningWorker { stop, task }
     }
 
-    pub(crate) async fn submit(&self, options: TaskOptions) -> Result<TaskId, Error> {
+    pub(crate) async fn submit(&self, options: TaskOptions) -> Result<JobId, Error> {
         Box::pin(self.queue.submit_with(payload(100), options)).await
     }
 
     /// Submits a job and waits for its result.
-    pub(crate) async fn run(&self, options: TaskOptions) -> Result<TaskId, Error> {
+    pub(crate) async fn run(&self, options: TaskOptions) -> Result<JobId, Error> {
         let job = self.submit(options).await?;
         Box::pin(self.queue.result(&job)).await?;
         Ok(job)

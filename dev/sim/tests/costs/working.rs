@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use pinfold_recipes::internal::AppHost;
 use pinfold_recipes::internal::inspect::JobReader;
-use pinfold_recipes::{Assignment, TaskId, TaskOptions};
+use pinfold_recipes::{Assignment, JobId, TaskOptions};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
@@ -19,7 +19,7 @@ const STREAM_INTERVAL: Duration = Duration::from_millis(20);
 const ENDLESS: &str = "null";
 
 /// The time at which each handler has started.
-type Starts = watch::Receiver<HashMap<TaskId, Instant>>;
+type Starts = watch::Receiver<HashMap<JobId, Instant>>;
 
 /// Measures each call. The scene must be a new one, without the jobs that other calls leave behind.
 pub(crate) async fn measure_all(scene: &Scene) {
@@ -81,6 +81,6 @@ async fn stream(scene: &Scene, starts: &Starts, due_every: u32) -> Vec<Duration>
     join_all(waits).await.into_iter().flatten().collect()
 }
 
-async fn start_of(job: &TaskId, starts: &Starts) -> Instant {
+async fn start_of(job: &JobId, starts: &Starts) -> Instant {
     starts.clone().wait_for(|starts| starts.contains_key(job)).await.unwrap()[job]
 }

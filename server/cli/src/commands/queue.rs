@@ -6,8 +6,8 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use pinfold_client::Client;
 use pinfold_recipes::{
-    Cause, DeadLetter, QueueCounts, SubmittedTask, TaskId, TaskOptions, TaskQueue, TaskResult,
-    TaskState, TaskStatus, max_payload,
+    Cause, DeadLetter, JobId, JobResult, JobStatus, Place, QueueCounts, SubmittedJob, TaskOptions,
+    TaskQueue, max_payload,
 };
 
 use super::Failure;
@@ -369,7 +369,7 @@ async fn with_client(
 
 /// Formats the output line for a submitted job.
 fn submitted_line(
-    SubmittedTask { id, existed, .. }: &SubmittedTask,
+    SubmittedJob { id, existed, .. }: &SubmittedJob,
     has_key: bool,
     json: bool,
 ) -> String {
@@ -380,7 +380,7 @@ fn submitted_line(
     }
 }
 
-fn id_line(task: &TaskId, json: bool) -> String {
+fn id_line(task: &JobId, json: bool) -> String {
     if json {
         format!("{}\n", serde_json::json!({ "task": task.as_str() }))
     } else {
@@ -443,8 +443,8 @@ fn format_counts(counts: &QueueCounts, json: bool) -> String {
 }
 
 /// Parses a job ID from the command line.
-fn parse_task_id(task: &str) -> Result<TaskId, Failure> {
-    TaskId::parse(task).ok_or_else(|| {
+fn parse_task_id(task: &str) -> Result<JobId, Failure> {
+    JobId::parse(task).ok_or_else(|| {
         Failure::System(format!("invalid job ID {task:?}: expected t- followed by a number"))
     })
 }
@@ -490,7 +490,7 @@ async fn status(arguments: &TaskArgs) -> Result<u8, Failure> {
             return Ok(1);
         };
         let letter = match found.state {
-            TaskState::Dead => queue.dead_letter(&task).await?,
+            Place::Dead => queue.dead_letter(&task).await?,
             _ => None,
         };
         print(&status_line(&found, letter.as_ref(), arguments.json))?;
@@ -502,8 +502,8 @@ async fn status(arguments: &TaskArgs) -> Result<u8, Failure> {
     .await
 }
 
-fn status_line(found: &TaskStatus, letter: Option<&DeadLetter>, json: bool) -> String {
-    let TaskStatus { task, state: place, attempt, worker, setback, waits_for } = found;
+fn status_line(found: &JobStatus, letter: Option<&DeadLetter>, json: bool) -> String {
+    let JobStatus { job: task, state: place, attempt, worker, setback, waits_for } = found;
     let place = place.as_str();
     let cause = setback.as_ref().map(|(cause, _)| cause.as_str());
     let reason = setback.as_ref().map(|(_, reason)| reason);
@@ -533,7 +533,7 @@ fn status_line(found: &TaskStatus, letter: Option<&DeadLetter>, json: bool) -> S
 
 /// Prints the result of a job. Returns exit status 0 if the job succeeded and 1 if it became a
 /// dead letter.
-fn print_result(result: &TaskResult, cause: Option<Cause>, json: bool) -> Result<u8, Failure> {
+fn print_result(result: &JobResult, cause: Option<Cause>, json: bool) -> Result<u8, Failure> {
     let status = u8::from(result.result.is_err());
     if json {
         let text = |bytes: &Bytes| match std::str::from_utf8(bytes) {
@@ -545,7 +545,7 @@ fn print_result(result: &TaskResult, cause: Option<Cause>, json: bool) -> Result
             Err(reason) => ("dead", reason.clone()),
         };
         let mut line = serde_json::json!({
-            "task": result.task.as_str(),
+            "task": result.job.as_str(),
             "attempt": result.attempt,
             "worker": result.worker,
             name: value,
@@ -558,7 +558,7 @@ fn print_result(result: &TaskResult, cause: Option<Cause>, json: bool) -> Result
     }
     match &result.result {
         Ok(bytes) => output::print_data(bytes).map_err(write_failure)?,
-        Err(reason) => crate::print_error(format_args!("job {} failed: {reason}", result.task)),
+        Err(reason) => crate::print_error(format_args!("job {} failed: {reason}", result.job)),
     }
     Ok(status)
 }

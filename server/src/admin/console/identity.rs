@@ -1,7 +1,7 @@
 //! The endpoint with which the page checks a login.
 
 use pinfold_proto::Id;
-use pinfold_recipes::TaskState;
+use pinfold_recipes::Place;
 use pinfold_recipes::internal::inspect::Inspector;
 use pinfold_state::acl;
 use serde_json::{Value, json};
@@ -31,7 +31,7 @@ pub(super) fn describe(shared: &Shared, query: &Query, user: &ConsoleUser) -> Va
 /// Returns `true` if `ids` may change the znode at `path`, or the jobs of the queue there.
 pub(super) fn may_change(shared: &Shared, path: &str, ids: &[Id]) -> bool {
     let tree = CallerTree { shared, ids };
-    let jobs = Inspector::open(&tree, path).map(|queue| queue.parent_path(TaskState::Waiting));
+    let jobs = Inspector::open(&tree, path).map(|queue| queue.parent_path(Place::Waiting));
     let state = shared.state();
     let paths = [path].into_iter().chain(jobs.as_deref().ok());
     paths

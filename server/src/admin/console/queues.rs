@@ -14,7 +14,7 @@ use hyper::StatusCode;
 pub(in crate::admin) use local_client::ServeLocal;
 use pinfold_client::{Error, ErrorKind, Outcome};
 use pinfold_proto::{ErrorCode, Id};
-use pinfold_recipes::TaskId;
+use pinfold_recipes::JobId;
 use pinfold_recipes::internal::inspect::{Inspector, TreeReader};
 pub(in crate::admin) use reader::CallerTree;
 use serde_json::{Value, json};
@@ -60,7 +60,7 @@ pub(super) fn queue(console: &Console, query: &Query, ids: &[Id]) -> Result<Valu
         let states = count_states(queue, totals.waiting)?;
         let chart = console.throughput.chart(root, &totals, empty);
         let summary = queue.summary()?;
-        let controls = queue.function_controls().unwrap_or_default();
+        let controls = queue.task_controls().unwrap_or_default();
         Ok(json!({ "summary": summary, "states": states, "chart": chart, "controls": controls }))
     })
 }
@@ -85,7 +85,7 @@ fn count_states(queue: &Inspector<'_>, waiting: u32) -> Result<Option<Value>, Er
 /// Returns the details of one task.
 pub(super) fn task(console: &Console, query: &Query, ids: &[Id]) -> Result<Value, HttpError> {
     let task = parse_task_id(required(query, "id")?)?;
-    inspect(console, query, ids, |queue| Ok(json!({ "task": queue.task(&task)? })))
+    inspect(console, query, ids, |queue| Ok(json!({ "task": queue.job(&task)? })))
 }
 
 /// Returns a page of a queue's workers.
@@ -144,8 +144,8 @@ fn chart_range(query: &Query) -> Result<ChartRange, HttpError> {
     }
 }
 
-fn parse_task_id(text: &str) -> Result<TaskId, HttpError> {
-    TaskId::parse(text)
+fn parse_task_id(text: &str) -> Result<JobId, HttpError> {
+    JobId::parse(text)
         .ok_or_else(|| bad_request(format!("{text:?} is not a job ID such as t-0000000012")))
 }
 

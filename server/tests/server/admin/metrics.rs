@@ -99,10 +99,10 @@ async fn jobs_of_a_paused_task_are_not_due() {
     let submit = |_| queue.submit_with("".into(), TaskOptions::new().name("hook"));
     try_join_all((0..300).map(submit)).await.unwrap();
     wait_for(&server, &[("due_jobs", 300), ("paused_jobs", 0)]).await;
-    queue.pause_function("hook").await.unwrap();
+    queue.pause_task("hook").await.unwrap();
     let paused = [("paused_jobs", 300), ("due_jobs", 0), ("oldest_due_job_age_seconds", 0)];
     wait_for(&server, &paused).await;
-    queue.resume_function("hook").await.unwrap();
+    queue.resume_task("hook").await.unwrap();
     wait_for(&server, &[("due_jobs", 300), ("paused_jobs", 0)]).await;
 }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pinfold_client::{Acl, Client, CreateMode};
-use pinfold_recipes::{TaskId, TaskOptions, TaskQueue};
+use pinfold_recipes::{JobId, TaskOptions, TaskQueue};
 use pinfold_server::Server;
 use serde_json::{Value, json};
 
@@ -139,7 +139,7 @@ async fn bulk_action_skips_jobs_that_have_changed_since_their_selection() {
     let server = serve_administrators();
     let (_, queue) = open_queue(&server).await;
     let jobs =
-        [TaskId::parse(&id(0)).unwrap(), queue.submit_with("".into(), named("f")).await.unwrap()];
+        [JobId::parse(&id(0)).unwrap(), queue.submit_with("".into(), named("f")).await.unwrap()];
     for job in &jobs {
         queue.cancel(job, "first").await.unwrap();
     }

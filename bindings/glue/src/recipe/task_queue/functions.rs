@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use pinfold_recipes::internal::inspect::{JobReader, JobSelection, JobState};
 use pinfold_recipes::internal::testing::{Agenda, MemoryQueue};
-use pinfold_recipes::{FunctionLimit, TaskId, TaskQueue};
+use pinfold_recipes::{JobId, TaskLimit, TaskQueue};
 
 use super::jobs::counts;
 use crate::argument::RecipeCall;
@@ -16,15 +16,15 @@ pub(super) async fn run(queue: &TaskQueue, mut call: RecipeCall) -> Result<Value
     match call.verb() {
         "function_pause" => {
             for name in &names {
-                queue.pause_function(name).await?;
+                queue.pause_task(name).await?;
             }
         }
         "function_resume" => {
             for name in &names {
-                queue.resume_function(name).await?;
+                queue.resume_task(name).await?;
             }
         }
-        "function_limit" => queue.limit_functions(&names, limit(&mut call)?).await?,
+        "function_limit" => queue.limit_tasks(&names, limit(&mut call)?).await?,
         "function_counts" => return Ok(counts(&JobReader::counts_of(queue, &names).await?)),
         "function_find" => return Ok(job(queue.find_job(&names, &call.text("key")?).await?)),
         "function_purge" => {
@@ -51,8 +51,8 @@ pub(in crate::recipe) fn run_in_memory(
 ) -> Result<Value, Error> {
     let names = call.strings("names")?;
     match call.verb() {
-        "function_pause" => queue.pause_functions(&names),
-        "function_resume" => queue.resume_functions(agenda, &names),
+        "function_pause" => queue.pause_tasks(&names),
+        "function_resume" => queue.resume_tasks(agenda, &names),
         "function_limit" => MemoryQueue::check_limit(&limit(&mut call)?)?,
         "function_counts" => return Ok(counts(&queue.counts_of(&names))),
         "function_find" => return Ok(job(queue.find_job(&names, &call.text("key")?))),
@@ -82,13 +82,13 @@ fn selection(
     Ok(call.strings("error_types")?.into_iter().fold(jobs, JobSelection::error_type))
 }
 
-fn limit(call: &mut RecipeCall) -> Result<FunctionLimit, Error> {
+fn limit(call: &mut RecipeCall) -> Result<TaskLimit, Error> {
     let period = Duration::from_millis(call.milliseconds("period_ms")?);
-    let limit = FunctionLimit::new().max_running(call.u32("max_running")?);
+    let limit = TaskLimit::new().max_running(call.u32("max_running")?);
     Ok(limit.max_starts(call.u32("max_starts")?, period))
 }
 
-fn job(id: Option<TaskId>) -> Value {
+fn job(id: Option<JobId>) -> Value {
     id.map_or(Value::Null, |id| Value::Task(id.to_string()))
 }
 

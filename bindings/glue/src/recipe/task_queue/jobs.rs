@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
 use pinfold_recipes::internal::inspect::{JobFilter, JobReader, JobView};
-use pinfold_recipes::{TaskProgress, TaskQueue};
+use pinfold_recipes::{JobProgress, TaskQueue};
 use serde::Serialize;
 use serde_json::json;
 
@@ -65,7 +65,7 @@ async fn next_progress(queue: &TaskQueue, mut call: RecipeCall) -> Result<Value,
     let mut reports = queue.progress(&task_id(&call.text("task")?)?);
     let after = call.text("after")?;
     while let Some(report) = reports.next().await {
-        let TaskProgress { attempt, at_ms, data, .. } = report?;
+        let JobProgress { attempt, at_ms, data, .. } = report?;
         let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(&data);
         let position = format!("{attempt}-{at_ms}-{hash:x}");
         if position != after {

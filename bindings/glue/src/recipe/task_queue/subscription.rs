@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use pinfold_client as core;
-use pinfold_recipes::{Progress, Results, TaskProgress, TaskResult};
+use pinfold_recipes::{JobProgress, JobResult, Progress, Results};
 use tokio::sync::{Mutex, watch};
 
 use crate::inbox::Inbox;
@@ -98,8 +98,8 @@ impl Recipe for Subscription {
     }
 }
 
-fn result_event(done: TaskResult) -> RecipeEvent {
-    let TaskResult { task, attempt, worker, result } = done;
+fn result_event(done: JobResult) -> RecipeEvent {
+    let JobResult { job: task, attempt, worker, result } = done;
     let (kind, payload, reason) = match result {
         Ok(payload) => (RecipeEventKind::TaskCompleted, payload, String::new()),
         Err(reason) => (RecipeEventKind::TaskDead, Bytes::new(), reason),
@@ -107,8 +107,8 @@ fn result_event(done: TaskResult) -> RecipeEvent {
     RecipeEvent { attempt, worker, payload, reason, ..RecipeEvent::task(kind, task) }
 }
 
-pub(in crate::recipe) fn progress_event(progress: TaskProgress) -> RecipeEvent {
-    let TaskProgress { task, attempt, worker, data, .. } = progress;
+pub(in crate::recipe) fn progress_event(progress: JobProgress) -> RecipeEvent {
+    let JobProgress { job: task, attempt, worker, data, .. } = progress;
     let kind = RecipeEventKind::TaskProgress;
     RecipeEvent { attempt, worker, payload: data, ..RecipeEvent::task(kind, task) }
 }

@@ -12,7 +12,7 @@ use super::dialect::Language;
 use crate::base::session::invalid_argument;
 use crate::tasks::handles::batch::JobBatch;
 use crate::tasks::model::options::TaskOptions;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::call_receipt::CallReceipts;
 
 /// The calls of one submit. Each list has an entry for every payload, or is empty.
@@ -121,7 +121,7 @@ pub struct SubmitOnce {
 
 impl SubmitOnce {
     /// Starts an attempt of the job `parent`.
-    pub fn new(parent: TaskId) -> SubmitOnce {
+    pub fn new(parent: JobId) -> SubmitOnce {
         SubmitOnce { own: CallReceipts::new(parent.clone()), foreign: CallReceipts::new(parent) }
     }
 
@@ -173,7 +173,7 @@ fn with_inputs(options: TaskOptions, object: &str) -> Result<TaskOptions, Error>
         Outcome { outcome: String },
     }
     let id = |job: &str| {
-        TaskId::parse(job).ok_or_else(|| invalid_argument(format!("invalid job ID {job:?}")))
+        JobId::parse(job).ok_or_else(|| invalid_argument(format!("invalid job ID {job:?}")))
     };
     let mut outputs = Vec::new();
     let mut outcomes = Vec::new();

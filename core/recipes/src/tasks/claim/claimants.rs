@@ -1,8 +1,8 @@
-//! Registration of the workers that claim tasks from one queue.
+//! Registration of the workers that claim jobs from one queue.
 //!
 //! A claim uses the same records as an assignment by a master. It is a single multi that checks the
-//! worker's registration, deletes the waiting task and creates the assignment. All claims on a
-//! `TaskQueue` share one dispatcher, which chooses the task.
+//! worker's registration, deletes the waiting job and creates the assignment. All claims on a
+//! `TaskQueue` share one dispatcher, which chooses the job.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -24,7 +24,7 @@ use crate::tasks::record::WorkerHead;
 
 type Slot = Arc<OnceCell<Arc<Registration>>>;
 
-/// The workers that claim tasks through one `TaskQueue`.
+/// The workers that claim jobs through one `TaskQueue`.
 #[derive(Debug)]
 pub(crate) struct Claimants {
     client: Client,
@@ -49,7 +49,7 @@ impl Claimants {
         self.transits.settled().await;
     }
 
-    /// Waits for a task that the worker can run, and claims it.
+    /// Waits for a job that the worker can run, and claims it.
     pub(crate) async fn claim(&self, worker: &str, abilities: &[String]) -> Result<Claim, Error> {
         loop {
             let slot = self.slot(worker);
@@ -106,7 +106,7 @@ impl Claimants {
     }
 }
 
-/// Registers the worker. If a previous worker with the same ID left tasks behind, this function
+/// Registers the worker. If a previous worker with the same ID left jobs behind, this function
 /// reclaims them.
 async fn register(
     client: &Client,

@@ -1,7 +1,7 @@
-//! Matches waiting tasks with claim requests when there is no master.
+//! Matches waiting jobs with claim requests when there is no master.
 //!
 //! All claims on a `TaskQueue` share one dispatcher. It watches the queue, keeps a backlog of the
-//! waiting tasks, and claims a suitable task for each pending request. It also reclaims the tasks
+//! waiting jobs, and claims a suitable job for each pending request. It also reclaims the jobs
 //! of workers that have vanished.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,54 +28,54 @@ use crate::tasks::claim::orphans::reclaim_orphans;
 use crate::tasks::claim::pending::{ClaimOutcome, PendingClaim};
 use crate::tasks::claim::policy::ClaimPolicy;
 use crate::tasks::layout::{Creator, Layout, QueueNode};
-use crate::tasks::master::backlog::hidden::HiddenTasks;
+use crate::tasks::master::backlog::hidden::HiddenJobs;
 use crate::tasks::master::backlog::{AbilitySets, Backlog, Expired, PROMOTION_INTERVAL, Ready};
 use crate::tasks::master::graph::Graph;
-use crate::tasks::master::requests::decode_task;
+use crate::tasks::master::requests::decode_job;
 use crate::tasks::master::step::StepRunner;
 use crate::tasks::operations::clock::poller::{ClockPoller, ClockReadings};
 use crate::tasks::operations::clock::refresh_server_time;
 use crate::tasks::operations::controls::read_controls;
 use crate::tasks::operations::identity::is_generated;
-use crate::tasks::operations::settlement::expire_waiting_task;
-use crate::tasks::record::{TaskId, WorkerHead, worker_head};
+use crate::tasks::operations::settlement::expire_waiting_job;
+use crate::tasks::record::{JobId, WorkerHead, worker_head};
 use crate::tasks::worker::pause_marker;
 
-/// The maximum number of tasks or workers that are read or reclaimed concurrently.
+/// The maximum number of jobs or workers that are read or reclaimed concurrently.
 const MAX_IN_FLIGHT: usize = 64;
-/// The maximum total size of cached task records, in bytes.
+/// The maximum total size of cached job records, in bytes.
 const CACHE_BYTES: usize = 4 << 20;
-/// The number of claimable tasks to read before picking one. The dispatcher reads fewer tasks if
+/// The number of claimable jobs to read before picking one. The dispatcher reads fewer jobs if
 /// their total size exceeds `LOOKAHEAD_BYTES`. Note that it only compares the priorities of the
-/// tasks that it has read.
+/// jobs that it has read.
 const LOOKAHEAD: usize = 1_024;
 const LOOKAHEAD_BYTES: usize = 64 << 20;
 /// The time after which a pass stops reading ahead, so that a slow link still gets to its claims.
 const LOOKAHEAD_TIME: Duration = Duration::from_secs(5);
-/// The maximum delay before reclaiming the tasks of a vanished worker, in milliseconds. The actual
+/// The maximum delay before reclaiming the jobs of a vanished worker, in milliseconds. The actual
 /// delay is random.
 const MAX_RECLAIM_DELAY_MS: u64 = 500;
 /// The delay before a reclaim that the server rejected is repeated.
 const REJECTION_DELAY: Duration = Duration::from_secs(5);
-/// The upper limit for `spread`. When workers compete for tasks, the dispatcher picks at random
-/// from at most this many tasks of equal priority.
+/// The upper limit for `spread`. When workers compete for jobs, the dispatcher picks at random
+/// from at most this many jobs of equal priority.
 const MAX_SPREAD: usize = 64;
 
-/// A caller's request for a task.
+/// A caller's request for a job.
 #[derive(Debug)]
 pub(super) struct ClaimRequest {
     pub(super) worker: String,
     pub(super) abilities: Vec<String>,
     pub(super) registration: Arc<Registration>,
     /// Receives the claim, or `None` if the worker must register again. If the receiver has been
-    /// dropped, the task is returned to the queue.
+    /// dropped, the job is returned to the queue.
     pub(super) reply: oneshot::Sender<Result<Option<Claim>, Error>>,
 }
 
-/// The outcome of a [`PendingClaim`], with its request and its task.
+/// The outcome of a [`PendingClaim`], with its request and its job.
 struct ClaimReply {
     request: ClaimRequest,
-    task: TaskId,
+    job: JobId,
     outcome: Result<ClaimOutcome, Error>,
 }
 
@@ -88,8 +88,8 @@ pub(super) struct Dispatcher {
     /// The pending requests, in order of arrival.
     requests: Vec<ClaimRequest>,
     pending_claims: FuturesUnordered<BoxFuture<'static, ClaimReply>>,
-    /// The tasks that have left the backlog until the task that they follow has ended.
-    successors: FuturesUnordered<BoxFuture<'static, TaskId>>,
+    /// The jobs that have left the backlog until the job that they follow has ended.
+    successors: FuturesUnordered<BoxFuture<'static, JobId>>,
     transits: Transits,
     /// The persistent watches on the queue. If there are none, the next pass sets them.
     watches: SelectAll<Watch>,
@@ -100,14 +100,14 @@ pub(super) struct Dispatcher {
     has_more_to_read: bool,
     /// Whether the queue has been listed before.
     has_listed: bool,
-    /// Whether the dispatcher has warned that it skips tasks with a limit.
+    /// Whether the dispatcher has warned that it skips jobs with a limit.
     has_warned_of_limit: bool,
     backlog: Backlog,
     /// This is `None` until the queue has been listed.
-    hidden: Option<HiddenTasks>,
+    hidden: Option<HiddenJobs>,
     graph: Graph,
-    /// Whether the dispatcher has read a task with inputs. It then watches the whole queue, because
-    /// the graph needs to know when tasks finish.
+    /// Whether the dispatcher has read a job with inputs. It then watches the whole queue, because
+    /// the graph needs to know when jobs finish.
     follows_results: bool,
     /// The abilities of all requests so far.
     abilities: AbilitySets,
@@ -115,18 +115,18 @@ pub(super) struct Dispatcher {
     batcher: Batcher,
     clock: ClockReadings,
     is_paused: bool,
-    /// The functions that are paused, or have a limit, which only a master can enforce. This is
+    /// The tasks that are paused, or have a limit, which only a master can enforce. This is
     /// `None` if they must be read again.
-    held_functions: Option<BTreeSet<String>>,
-    /// The IDs of paused workers, which receive no tasks, and whether each marker has been checked
+    held_tasks: Option<BTreeSet<String>>,
+    /// The IDs of paused workers, which receive no jobs, and whether each marker has been checked
     /// for adoption.
     paused_workers: BTreeMap<String, bool>,
-    /// The vanished workers whose tasks we still have to reclaim. Each entry includes the time at
+    /// The vanished workers whose jobs we still have to reclaim. Each entry includes the time at
     /// which to reclaim them, and the earliest time comes first.
     vanished: BTreeSet<(Instant, String)>,
-    /// The number of tasks at the front of the queue that are candidates for the next claim. The
+    /// The number of jobs at the front of the queue that are candidates for the next claim. The
     /// dispatcher picks one candidate at random, so that workers do not all compete for the same
-    /// task. The number starts at 1, and doubles each time another worker claims our chosen task
+    /// job. The number starts at 1, and doubles each time another worker claims our chosen job
     /// first. It decreases by 1 after each successful claim.
     spread: usize,
 }
@@ -162,7 +162,7 @@ impl Dispatcher {
             batcher: Batcher::start(client),
             clock: ClockPoller::for_claims(client, layout).subscribe(),
             is_paused: false,
-            held_functions: None,
+            held_tasks: None,
             paused_workers: BTreeMap::new(),
             vanished: BTreeSet::new(),
             spread: 1,
@@ -192,7 +192,7 @@ impl Dispatcher {
                 break;
             }
         }
-        // Let the claims in flight finish. If a claim succeeds but its caller has gone, the task
+        // Let the claims in flight finish. If a claim succeeds but its caller has gone, the job
         // returns to the queue.
         while self.pending_claims.next().await.is_some() {}
     }
@@ -204,7 +204,7 @@ impl Dispatcher {
         }
     }
 
-    /// Starts a claim for each pending request that has a suitable task.
+    /// Starts a claim for each pending request that has a suitable job.
     async fn serve(&mut self) -> Result<(), Error> {
         while let Ok(request) = self.inbox.try_recv() {
             self.requests.push(request);
@@ -212,8 +212,8 @@ impl Dispatcher {
         while let Some(ended) = self.pending_claims.next().now_or_never().flatten() {
             self.on_claim_outcome(ended);
         }
-        while let Some(task) = self.successors.next().now_or_never().flatten() {
-            self.backlog.insert(task, None);
+        while let Some(job) = self.successors.next().now_or_never().flatten() {
+            self.backlog.insert(job, None);
         }
         self.requests.retain(|request| !request.reply.is_closed());
         if self.requests.is_empty() {
@@ -226,15 +226,14 @@ impl Dispatcher {
                 self.abilities.insert(request.abilities.clone());
             }
         }
-        self.backlog
-            .serve(&self.abilities, self.held_functions.as_ref().unwrap_or(&BTreeSet::new()));
-        // Read the waiting tasks even if the queue is paused. We still have to enforce their start
+        self.backlog.serve(&self.abilities, self.held_tasks.as_ref().unwrap_or(&BTreeSet::new()));
+        // Read the waiting jobs even if the queue is paused. We still have to enforce their start
         // deadlines.
         self.read_ahead().await?;
-        self.has_more_to_read |= self.held_functions.is_none();
-        if self.watches.is_empty() || self.held_functions.is_none() {
-            // The next pass follows at once. It also considers the tasks that have inputs, and the
-            // functions that have been paused meanwhile.
+        self.has_more_to_read |= self.held_tasks.is_none();
+        if self.watches.is_empty() || self.held_tasks.is_none() {
+            // The next pass follows at once. It also considers the jobs that have inputs, and the
+            // tasks that have been paused meanwhile.
             return Ok(());
         }
 
@@ -247,7 +246,7 @@ impl Dispatcher {
         let _in_transit = self.transits.begin();
         self.requests.retain(|request| !request.reply.is_closed());
         for request in std::mem::take(&mut self.requests) {
-            match self.pick_task(&request) {
+            match self.pick_job(&request) {
                 Some(ready) => self.begin_claim(&creator, request, ready),
                 None => self.requests.push(request),
             }
@@ -258,7 +257,7 @@ impl Dispatcher {
     }
 
     /// Publishes which of the requesting workers are failing, and reads the registrations that the
-    /// policy needs. Neither is necessary as long as no task fails. Also adopts the pause markers
+    /// policy needs. Neither is necessary as long as no job fails. Also adopts the pause markers
     /// of generated IDs.
     async fn exchange_registrations(&mut self) -> Result<(), Error> {
         let now = Instant::now();
@@ -303,7 +302,7 @@ impl Dispatcher {
         let timers = timers.into_iter().chain([self.graph.next_timer()]);
         let timer = timers.flatten().min().filter(|_| has_demand);
         let needs_clock = self.backlog.needs_clock() && has_demand;
-        let hidden = self.hidden.as_mut().filter(|_| has_demand && is_alive).map(HiddenTasks::next);
+        let hidden = self.hidden.as_mut().filter(|_| has_demand && is_alive).map(HiddenJobs::next);
 
         tokio::select! {
             request = self.inbox.recv() => match request {
@@ -311,7 +310,7 @@ impl Dispatcher {
                 None => return false,
             },
             Some(ended) = self.pending_claims.next() => self.on_claim_outcome(ended),
-            Some(task) = self.successors.next() => self.backlog.insert(task, None),
+            Some(job) = self.successors.next() => self.backlog.insert(job, None),
             Some(event) = self.watches.next(), if is_alive => self.handle_event(event),
             _ = self.states.changed(), if is_alive => self.stale = true,
             Some(finding) = OptionFuture::from(hidden) => {
@@ -327,7 +326,7 @@ impl Dispatcher {
         true
     }
 
-    /// Updates the dispatcher's view of the queue and reclaims the tasks of vanished workers.
+    /// Updates the dispatcher's view of the queue and reclaims the jobs of vanished workers.
     async fn refresh(&mut self) -> Result<(), Error> {
         if self.states.has_changed().unwrap_or(false) {
             self.states.mark_unchanged();
@@ -338,17 +337,17 @@ impl Dispatcher {
             if self.stale || self.watches.is_empty() {
                 self.list().await?;
                 self.stale = false;
-                self.held_functions = None;
-            } else if self.held_functions.is_none() {
+                self.held_tasks = None;
+            } else if self.held_tasks.is_none() {
                 let controls = read_controls(&self.client, &self.layout).await?;
-                self.held_functions = Some(controls.into_keys().collect());
+                self.held_tasks = Some(controls.into_keys().collect());
             } else {
                 return self.reclaim().await;
             }
         }
     }
 
-    /// Reclaims the tasks of the vanished workers whose delay has elapsed. If this method fails,
+    /// Reclaims the jobs of the vanished workers whose delay has elapsed. If this method fails,
     /// the next listing finds those workers again.
     async fn reclaim(&mut self) -> Result<(), Error> {
         let now = Instant::now();
@@ -368,8 +367,8 @@ impl Dispatcher {
 
     /// Sets the watches if necessary, and rebuilds the dispatcher's view of the queue.
     async fn list(&mut self) -> Result<(), Error> {
-        // Finish the claims in flight before listing the waiting tasks. Otherwise, the list could
-        // include a task that we are in the middle of claiming.
+        // Finish the claims in flight before listing the waiting jobs. Otherwise, the list could
+        // include a job that we are in the middle of claiming.
         while let Some(ended) = self.pending_claims.next().await {
             self.on_claim_outcome(ended);
         }
@@ -388,14 +387,14 @@ impl Dispatcher {
             if self.follows_results {
                 watches.push(tree(layout.root().to_owned()));
             } else {
-                watches.extend([layout.tasks(), layout.workers()].map(tree));
-                watches.extend([layout.paused_workers(), layout.functions()].map(tree));
+                watches.extend([layout.jobs(), layout.workers()].map(tree));
+                watches.extend([layout.paused_workers(), layout.controls()].map(tree));
                 watches.push(client.add_watch(&layout.paused(), AddWatchMode::Persistent));
             }
             self.watches.extend(try_join_all(watches).await?);
         }
 
-        let hidden = HiddenTasks::start(client, layout).await?;
+        let hidden = HiddenJobs::start(client, layout).await?;
         // The `cversion` includes these events already.
         self.handle_queued_events();
         self.hidden = Some(hidden);
@@ -438,7 +437,7 @@ impl Dispatcher {
         {
             self.graph.on_event(node, event.kind, Instant::now());
         }
-        if let Some(QueueNode::Task(_)) = &node
+        if let Some(QueueNode::Job(_)) = &node
             && let Some(hidden) = &mut self.hidden
         {
             hidden.on_event(&event);
@@ -447,12 +446,12 @@ impl Dispatcher {
         match (node, event.kind) {
             // A watch has overflowed, so events are missing.
             (_, EventKind::PersistentWatchRemoved) => self.watches.clear(),
-            (Some(QueueNode::Task(task)), EventKind::Created | EventKind::DataChanged) => {
-                self.backlog.insert(task, Some(Instant::now()));
+            (Some(QueueNode::Job(job)), EventKind::Created | EventKind::DataChanged) => {
+                self.backlog.insert(job, Some(Instant::now()));
             }
-            (Some(QueueNode::Task(task)), EventKind::Deleted) => self.backlog.remove(&task),
+            (Some(QueueNode::Job(job)), EventKind::Deleted) => self.backlog.remove(&job),
             (Some(QueueNode::Paused), kind) => self.is_paused = kind != EventKind::Deleted,
-            (Some(QueueNode::Function(_)), _) => self.held_functions = None,
+            (Some(QueueNode::Control(_)), _) => self.held_tasks = None,
             (Some(QueueNode::PausedWorker(worker)), EventKind::Deleted) => {
                 self.paused_workers.remove(&worker);
             }
@@ -470,7 +469,7 @@ impl Dispatcher {
                     drop(request.reply.send(Ok(None)));
                 }
                 // Every claiming worker receives this event at the same time, so each one waits for
-                // a random delay. Usually, the first worker reclaims all the tasks before the
+                // a random delay. Usually, the first worker reclaims all the jobs before the
                 // others start.
                 let wait = Duration::from_millis(self.random() as u64 % MAX_RECLAIM_DELAY_MS);
                 self.policy.on_peer_left(&worker);
@@ -481,9 +480,9 @@ impl Dispatcher {
         }
     }
 
-    /// Expires overdue tasks, then reads enough waiting tasks to claim them in priority order.
+    /// Expires overdue jobs, then reads enough waiting jobs to claim them in priority order.
     ///
-    /// If a worker can run none of the tasks, the whole queue must be read. One pass reads only
+    /// If a worker can run none of the jobs, the whole queue must be read. One pass reads only
     /// twice the lookahead, so that the other workers are served in the meantime.
     async fn read_ahead(&mut self) -> Result<(), Error> {
         let mut read_count = 0;
@@ -492,10 +491,10 @@ impl Dispatcher {
             self.run_steps().await?;
             let client = &self.client;
             let layout = &self.layout;
-            for Expired { task, generation, version } in self.backlog.tick(Instant::now()) {
-                let expired = expire_waiting_task(client, layout, None, &task, version).await;
-                if self.skip_rejection(expired, task.as_str())?.is_some() {
-                    self.backlog.on_task_read(&task, generation, None, Instant::now());
+            for Expired { job, generation, version } in self.backlog.tick(Instant::now()) {
+                let expired = expire_waiting_job(client, layout, None, &job, version).await;
+                if self.skip_rejection(expired, job.as_str())?.is_some() {
+                    self.backlog.on_job_read(&job, generation, None, Instant::now());
                 }
             }
 
@@ -515,16 +514,16 @@ impl Dispatcher {
             }
 
             read_count += wanted.len();
-            let reads = wanted.iter().map(|(task, generation)| {
-                let read = bulk::get(client, &layout.task(task));
-                async { decode_task(client, layout, None, task, *generation, read.await).await }
+            let reads = wanted.iter().map(|(job, generation)| {
+                let read = bulk::get(client, &layout.job(job));
+                async { decode_job(client, layout, None, job, *generation, read.await).await }
             });
-            for ((task, generation), read) in wanted.iter().zip(join_all(reads).await) {
-                let Some(mut ready) = self.skip_rejection(read, task.as_str())? else {
-                    self.backlog.on_read_rejected(task, *generation, Instant::now());
+            for ((job, generation), read) in wanted.iter().zip(join_all(reads).await) {
+                let Some(mut ready) = self.skip_rejection(read, job.as_str())? else {
+                    self.backlog.on_read_rejected(job, *generation, Instant::now());
                     continue;
                 };
-                // Programs rely on claiming a task again after they have released it once.
+                // Programs rely on claiming a job again after they have released it once.
                 if let Some(ready) =
                     ready.as_mut().filter(|ready| ready.head.scheduling.assignments > 1)
                 {
@@ -545,13 +544,7 @@ impl Dispatcher {
                     self.has_more_to_read = true;
                     return Ok(());
                 }
-                self.graph.on_task_read(
-                    &mut self.backlog,
-                    task,
-                    *generation,
-                    ready,
-                    Instant::now(),
-                );
+                self.graph.on_job_read(&mut self.backlog, job, *generation, ready, Instant::now());
             }
         }
     }
@@ -560,7 +553,7 @@ impl Dispatcher {
         if !self.has_warned_of_limit && ready.head.options.key_limit.is_some() {
             self.has_warned_of_limit = true;
             tracing::warn!(
-                task = %ready.task,
+                task = %ready.job,
                 root = self.layout.root(),
                 "tasks with a limit cannot be claimed; they wait for a master to assign them to a \
                  worker"
@@ -568,7 +561,7 @@ impl Dispatcher {
         }
     }
 
-    /// Looks up inputs and fails dependent tasks, until the graph needs no more requests.
+    /// Looks up inputs and fails dependent jobs, until the graph needs no more requests.
     async fn run_steps(&mut self) -> Result<(), Error> {
         while self.follows_results && !self.watches.is_empty() {
             let steps = self.graph.next_steps(&mut self.backlog, |_| false, Instant::now());
@@ -587,14 +580,14 @@ impl Dispatcher {
             let outcomes = join_all(runs).await;
             self.handle_queued_events();
             for (step, outcome) in steps.iter().zip(outcomes) {
-                let finding = self.skip_rejection(outcome, step.task.expand().as_str())?;
-                self.graph.on_step(step.task, finding, Instant::now());
+                let finding = self.skip_rejection(outcome, step.job.expand().as_str())?;
+                self.graph.on_step(step.job, finding, Instant::now());
             }
         }
         Ok(())
     }
 
-    /// Logs a rejected request and converts it to `None`, so that a single task or worker, which
+    /// Logs a rejected request and converts it to `None`, so that a single job or worker, which
     /// `subject` names, cannot stop all claims.
     fn skip_rejection<T>(
         &self,
@@ -611,58 +604,58 @@ impl Dispatcher {
         }
     }
 
-    /// Takes a task from the front of the backlog. Only tasks that the requesting worker can and
+    /// Takes a job from the front of the backlog. Only jobs that the requesting worker can and
     /// may run are considered.
-    fn pick_task(&mut self, request: &ClaimRequest) -> Option<Ready> {
+    fn pick_job(&mut self, request: &ClaimRequest) -> Option<Ready> {
         if self.is_paused || self.paused_workers.contains_key(&request.worker) {
             return None;
         }
         let skip = if self.spread == 1 { 0 } else { self.random() % self.spread };
         let ClaimRequest { worker, abilities, .. } = request;
-        self.policy.take_task(&mut self.backlog, worker, abilities, skip, Instant::now())
+        self.policy.take_job(&mut self.backlog, worker, abilities, skip, Instant::now())
     }
 
-    /// Starts claiming a task and removes it from the backlog. If the task returns to the queue
+    /// Starts claiming a job and removes it from the backlog. If the job returns to the queue
     /// later, the watch adds it again.
     fn begin_claim(&mut self, creator: &Creator, request: ClaimRequest, ready: Ready) {
-        self.backlog.remove(&ready.task);
+        self.backlog.remove(&ready.job);
         let pending = PendingClaim {
             client: self.client.clone(),
             layout: self.layout.clone(),
             batcher: self.batcher.clone(),
             worker: request.worker.clone(),
-            task: ready.task.clone(),
+            job: ready.job.clone(),
             registration: Arc::clone(&request.registration),
             ticket: self.policy.issue_ticket(&request.worker, &ready, Instant::now()),
             in_transit: self.transits.begin(),
         };
-        let task = ready.task.clone();
+        let job = ready.job.clone();
         let outcome = match ready.head.scheduling.follows {
             None => pending.start(creator, &ready).left_future(),
             Some(_) => pending.start_successor(creator.clone(), ready).boxed().right_future(),
         };
         self.pending_claims
-            .push(Box::pin(async move { ClaimReply { request, task, outcome: outcome.await } }));
+            .push(Box::pin(async move { ClaimReply { request, job, outcome: outcome.await } }));
     }
 
     /// Handles the outcome of a claim by answering or requeueing its request.
     fn on_claim_outcome(&mut self, ended: ClaimReply) {
-        let ClaimReply { request, task, outcome } = ended;
+        let ClaimReply { request, job, outcome } = ended;
         let reply = match outcome {
             Ok(ClaimOutcome::Claimed(claim)) => {
                 self.spread = (self.spread - 1).max(1);
                 Ok(Some(*claim))
             }
             Ok(ClaimOutcome::Unregistered) => {
-                self.backlog.insert(task, None);
+                self.backlog.insert(job, None);
                 Ok(None)
             }
             Ok(ClaimOutcome::NotApplied) => {
-                self.backlog.insert(task, None);
+                self.backlog.insert(job, None);
                 return self.requests.insert(0, request);
             }
             Ok(ClaimOutcome::Follows(assignment)) => {
-                self.postpone_successor(task, &assignment);
+                self.postpone_successor(job, &assignment);
                 return self.requests.insert(0, request);
             }
             Ok(ClaimOutcome::Unavailable) => {
@@ -670,7 +663,7 @@ impl Dispatcher {
                 return self.requests.insert(0, request);
             }
             Err(error) => {
-                // The task may or may not still be waiting, so list the queue again.
+                // The job may or may not still be waiting, so list the queue again.
                 self.stale = true;
                 Err(error)
             }
@@ -678,15 +671,15 @@ impl Dispatcher {
         drop(request.reply.send(reply));
     }
 
-    /// Returns `task` to the backlog when `assignment` may have ended. Its next claim checks again.
-    fn postpone_successor(&mut self, task: TaskId, assignment: &str) {
+    /// Returns `job` to the backlog when `assignment` may have ended. Its next claim checks again.
+    fn postpone_successor(&mut self, job: JobId, assignment: &str) {
         let client = self.client.clone();
         let watched = client.exists_watch(assignment);
         self.successors.push(Box::pin(async move {
             if let Ok((Some(_), watch)) = watched.await {
                 drop(wait_for_watch(&client, watch).await);
             }
-            task
+            job
         }));
     }
 

@@ -1,6 +1,6 @@
-//! Recovery of orphaned tasks when there is no master.
+//! Recovery of orphaned jobs when there is no master.
 //!
-//! A task is orphaned when it is still assigned to a worker that has vanished.
+//! A job is orphaned when it is still assigned to a worker that has vanished.
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::{NoNode, NodeExists, QuotaExceeded};
@@ -11,11 +11,11 @@ use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::reclaim::{Keep, Reclaim, vanished_failure};
-use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, TaskId};
+use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, JobId};
 
-/// Returns the orphaned tasks of `worker` to the queue.
+/// Returns the orphaned jobs of `worker` to the queue.
 ///
-/// Pass `None` as `since` if the worker has vanished. All of its tasks are then reclaimed, and its
+/// Pass `None` as `since` if the worker has vanished. All of its jobs are then reclaimed, and its
 /// `assign/<id>` znode is deleted. If the caller has just registered the worker, pass the czxid of
 /// the new registration. Only the assignments that predate this registration are then reclaimed.
 pub(super) async fn reclaim_orphans(
@@ -38,17 +38,17 @@ pub(super) async fn reclaim_orphans(
         }
     };
 
-    for task in names.iter().filter_map(|name| TaskId::parse(name)) {
+    for job in names.iter().filter_map(|name| JobId::parse(name)) {
         let guard = guard.clone();
         let failure = vanished_failure(worker, DEFAULT_MAX_ATTEMPTS);
-        let reclaim = Reclaim { client, layout, worker, task: &task, guard, keep, failure };
+        let reclaim = Reclaim { client, layout, worker, job: &job, guard, keep, failure };
         match reclaim.run().await {
             // The guard operations failed. Either the vanished worker has registered again, or the
             // caller has lost its own registration.
             Err(error) if matches!(error.kind(), Protocol(NoNode | NodeExists)) => {}
             // The caller tries again later if there is no room.
             Err(error) if classify(&error) == ErrorClass::Rejected && !error.is(QuotaExceeded) => {
-                tracing::warn!(%error, worker, %task, "cannot reclaim an orphaned task");
+                tracing::warn!(%error, worker, task = %job, "cannot reclaim an orphaned task");
             }
             Err(error) => return Err(error),
             Ok(_) => {}

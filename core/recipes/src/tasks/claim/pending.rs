@@ -1,4 +1,4 @@
-//! A worker's attempt to claim one task.
+//! A worker's attempt to claim one job.
 
 use std::sync::Arc;
 
@@ -21,40 +21,40 @@ use crate::tasks::master::backlog::Ready;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::job_log;
-use crate::tasks::operations::settlement::{HeldTask, Settlement};
+use crate::tasks::operations::settlement::{HeldJob, Settlement};
 use crate::tasks::operations::succession::followed;
-use crate::tasks::record::{TaskId, assigned_head};
+use crate::tasks::record::{JobId, assigned_head};
 
-/// The arguments for claiming one task for one worker.
+/// The arguments for claiming one job for one worker.
 pub(super) struct PendingClaim {
     pub(super) client: Client,
     pub(super) layout: Layout,
     pub(super) batcher: Batcher,
     pub(super) worker: String,
-    pub(super) task: TaskId,
+    pub(super) job: JobId,
     pub(super) registration: Arc<Registration>,
     pub(super) ticket: ClaimTicket,
     pub(super) in_transit: InTransit,
 }
 
-/// The outcome of an attempt to claim a task.
+/// The outcome of an attempt to claim a job.
 pub(super) enum ClaimOutcome {
     Claimed(Box<Claim>),
-    /// The claim was not applied, and the task may still be waiting.
+    /// The claim was not applied, and the job may still be waiting.
     NotApplied,
-    /// Another worker claimed the task first, or the task's znode cannot be deleted.
+    /// Another worker claimed the job first, or the job's znode cannot be deleted.
     Unavailable,
-    /// The task must wait until the assignment with this path has ended.
+    /// The job must wait until the assignment with this path has ended.
     Follows(String),
-    /// The worker's registration has been deleted or replaced. The task is waiting.
+    /// The worker's registration has been deleted or replaced. The job is waiting.
     Unregistered,
 }
 
 impl PendingClaim {
-    /// Sends the multi that claims a task, followed by the reads that verify the claim.
+    /// Sends the multi that claims a job, followed by the reads that verify the claim.
     ///
     /// The caller must poll the future to completion, because the requests have already been sent.
-    /// Otherwise, the task could stay assigned to a worker that is unaware of the assignment.
+    /// Otherwise, the job could stay assigned to a worker that is unaware of the assignment.
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
@@ -63,12 +63,12 @@ impl PendingClaim {
         creator: &Creator,
         ready: &Ready,
     ) -> impl Future<Output = Result<ClaimOutcome, Error>> + Send + use<> {
-        let path = self.layout.assignment(&self.worker, &self.task);
+        let path = self.layout.assignment(&self.worker, &self.job);
         let head = assigned_head(&ready.head, now(&self.client));
         let payload = ready.payload.clone();
         let mut ops = vec![
             MultiOp::Check { path: self.layout.worker(&self.worker), version: -1 },
-            MultiOp::Delete { path: self.layout.task(&self.task), version: ready.version },
+            MultiOp::Delete { path: self.layout.job(&self.job), version: ready.version },
         ];
         ops.extend(creator.assignment_ops(path.clone(), &head, &payload));
 
@@ -78,7 +78,7 @@ impl PendingClaim {
         let verified = (!is_paced).then(|| self.verify(&path));
 
         async move {
-            let PendingClaim { client, layout, worker, task, .. } = &self;
+            let PendingClaim { client, layout, worker, job, .. } = &self;
             let sent = async {
                 written.await?;
                 verified.unwrap_or_else(|| self.verify(&path)).await
@@ -95,36 +95,36 @@ impl PendingClaim {
             };
 
             let Some(stat) = assigned else { return Ok(ClaimOutcome::NotApplied) };
-            let held_task = HeldTask::new(layout, worker, task, (head, payload), &stat);
+            let held_job = HeldJob::new(layout, worker, job, (head, payload), &stat);
             if registered.is_none_or(|found| found.czxid != self.registration.czxid()) {
-                // Our registration is gone, so return the task to the queue. Another worker may
-                // have registered with the same ID, and could treat the task as its own.
-                held_task.settle(client, &Settlement::Returned).await?;
+                // Our registration is gone, so return the job to the queue. Another worker may
+                // have registered with the same ID, and could treat the job as its own.
+                held_job.settle(client, &Settlement::Returned).await?;
                 return Ok(ClaimOutcome::Unregistered);
             }
 
-            let mut payload = held_task.payload.clone();
-            if held_task.needs_resolution() {
-                match Box::pin(held_task.resolve_payload(client, FxHashMap::default())).await {
+            let mut payload = held_job.payload.clone();
+            if held_job.needs_resolution() {
+                match Box::pin(held_job.resolve_payload(client, FxHashMap::default())).await {
                     Ok(resolved) => payload = resolved,
                     Err(Unresolved::Interrupted(error)) => return Err(error),
                     Err(Unresolved::Ended(settlement)) => {
-                        Box::pin(held_task.settle(client, &settlement)).await?;
+                        Box::pin(held_job.settle(client, &settlement)).await?;
                         return Ok(ClaimOutcome::NotApplied);
                     }
                 }
             }
 
-            job_log::started(task, worker, "the worker has claimed it");
-            let held_task = held_task.batched(&self.batcher);
+            job_log::started(job, worker, "the worker has claimed it");
+            let held_job = held_job.batched(&self.batcher);
             let PendingClaim { client, registration, ticket, in_transit, .. } = self;
-            let mut claim = Claim::new(&client, held_task, registration, ticket, in_transit);
+            let mut claim = Claim::new(&client, held_job, registration, ticket, in_transit);
             claim.payload = payload;
             Ok(ClaimOutcome::Claimed(Box::new(claim)))
         }
     }
 
-    /// Claims a task that has taken the key of another one, unless that one is still running.
+    /// Claims a job that has taken the key of another one, unless that one is still running.
     pub(super) async fn start_successor(
         self,
         creator: Creator,
@@ -133,7 +133,7 @@ impl PendingClaim {
         let read = || followed(&self.client, &self.layout, ready.head.scheduling.follows);
         match retry_on_disconnect(&self.client, read).await? {
             Some(running) => {
-                Ok(ClaimOutcome::Follows(self.layout.assignment(&running.worker, &running.task)))
+                Ok(ClaimOutcome::Follows(self.layout.assignment(&running.worker, &running.job)))
             }
             None => self.start(&creator, &ready).await,
         }
@@ -146,12 +146,12 @@ impl PendingClaim {
 
     /// Interprets the error with which the server rejected the claim.
     async fn handle_rejection(&self, error: Error) -> Result<ClaimOutcome, Error> {
-        let PendingClaim { client, layout, worker, task, .. } = self;
+        let PendingClaim { client, layout, worker, job, .. } = self;
         match (error.op_index(), error.kind()) {
             (Some(0), Protocol(NoNode)) => Ok(ClaimOutcome::Unregistered),
             (Some(1), Protocol(NoNode | BadVersion)) => Ok(ClaimOutcome::Unavailable),
             (Some(1), Protocol(NotEmpty)) => {
-                tracing::warn!(%error, %task, "skipping a task that has children");
+                tracing::warn!(%error, task = %job, "skipping a task that has children");
                 Ok(ClaimOutcome::Unavailable)
             }
             // The worker's `assign/<id>` znode has been deleted. Recreate it.

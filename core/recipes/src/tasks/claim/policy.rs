@@ -1,7 +1,7 @@
 //! Applies the rules of `placement` and `isolation` to claims. This module performs no I/O.
 //!
-//! A dispatcher cannot give a task to another worker. It can only leave the task in the queue, and
-//! it cannot know whether a registered worker is asking for tasks. It therefore leaves a retry to
+//! A dispatcher cannot give a job to another worker. It can only leave the job in the queue, and
+//! it cannot know whether a registered worker is asking for jobs. It therefore leaves a retry to
 //! the others for a short time only.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,19 +13,19 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use crate::tasks::master::backlog::{Backlog, Ready, Selection};
-use crate::tasks::model::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion, TaskKind};
+use crate::tasks::model::isolation::{ISOLATION_PATIENCE, JobKind, Suspects, Suspicion};
 use crate::tasks::model::placement::{Health, RECONSIDER_INTERVAL, Throttle, acceptable};
 use crate::tasks::operations::settlement::Settlement;
-use crate::tasks::record::{TaskHead, TaskId, WorkerHead};
+use crate::tasks::record::{JobHead, JobId, WorkerHead};
 
-/// The longest time for which a worker leaves the retry of a task that it has failed to others.
+/// The longest time for which a worker leaves the retry of a job that it has failed to others.
 const RETRY_PATIENCE: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 struct EndedClaim {
     worker: String,
-    task: TaskId,
-    /// Whether the attempt succeeded, or `None` if the task was returned or lost.
+    job: JobId,
+    /// Whether the attempt succeeded, or `None` if the job was returned or lost.
     succeeded: Option<bool>,
 }
 
@@ -71,7 +71,7 @@ struct LocalWorker {
     published_failing: bool,
 }
 
-/// Decides which tasks the workers of one dispatcher may claim.
+/// Decides which jobs the workers of one dispatcher may claim.
 ///
 /// These workers share a process, so a suspect is kept apart from the claims of all of them.
 #[derive(Debug)]
@@ -157,7 +157,7 @@ impl ClaimPolicy {
 
     fn on_claim_ended(&mut self, claim: EndedClaim, now: Instant) {
         self.claims -= 1;
-        self.suspects.remove(&claim.task);
+        self.suspects.remove(&claim.job);
         let Some(local) = self.local.get_mut(&claim.worker) else { return };
         local.claims -= 1;
         match claim.succeeded {
@@ -181,14 +181,14 @@ impl ClaimPolicy {
         self.suspects.owes_round = false;
     }
 
-    /// Returns the time of the next pass, if the last one has held back a task.
+    /// Returns the time of the next pass, if the last one has held back a job.
     pub(crate) fn take_timer(&mut self) -> Option<Instant> {
         self.timer.take()
     }
 
-    /// Takes the first task from `backlog` that `worker` can and may run. Among new tasks of equal
-    /// priority, it passes over up to `skip` tasks.
-    pub(crate) fn take_task(
+    /// Takes the first job from `backlog` that `worker` can and may run. Among new jobs of equal
+    /// priority, it passes over up to `skip` jobs.
+    pub(crate) fn take_job(
         &mut self,
         backlog: &mut Backlog,
         worker: &str,
@@ -210,7 +210,7 @@ impl ClaimPolicy {
                 Some((ready, waited))
                     if is_admitted && self.is_acceptable(worker, &ready.head, waited, now) =>
                 {
-                    // An isolated attempt holds back all later tasks until the current claims end.
+                    // An isolated attempt holds back all later jobs until the current claims end.
                     if is_isolated && self.claims > 0 && !self.has_drained_too_long(now) {
                         self.timer = Some(now + RECONSIDER_INTERVAL);
                         return None;
@@ -230,8 +230,8 @@ impl ClaimPolicy {
         now.duration_since(*self.draining_since.get_or_insert(now)) >= ISOLATION_PATIENCE
     }
 
-    /// Returns `false` if `worker` should leave a task that has been due for `waited` to a peer.
-    fn is_acceptable(&self, worker: &str, head: &TaskHead, waited: Duration, now: Instant) -> bool {
+    /// Returns `false` if `worker` should leave a job that has been due for `waited` to a peer.
+    fn is_acceptable(&self, worker: &str, head: &JobHead, waited: Duration, now: Instant) -> bool {
         let local = self.local.get(worker);
         let health =
             local.map_or(Health::Healthy, |local| local.throttle.health(local.claims, now));
@@ -255,13 +255,13 @@ impl ClaimPolicy {
     ) -> ClaimTicket {
         self.claims += 1;
         self.local.entry(worker.to_owned()).or_default().claims += 1;
-        self.suspects.insert(&ready.task, Suspicion::of(&ready.head), now);
-        if TaskKind::of(&ready.head) == TaskKind::Isolated {
+        self.suspects.insert(&ready.job, Suspicion::of(&ready.head), now);
+        if JobKind::of(&ready.head) == JobKind::Isolated {
             self.draining_since = None;
         }
         let worker = worker.to_owned();
-        let task = ready.task.clone();
-        let claim = Mutex::new(Some(EndedClaim { worker, task, succeeded: None }));
+        let job = ready.job.clone();
+        let claim = Mutex::new(Some(EndedClaim { worker, job, succeeded: None }));
         ClaimTicket { claim, ended: self.ended.0.clone() }
     }
 }

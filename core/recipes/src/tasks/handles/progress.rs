@@ -1,4 +1,4 @@
-//! A stream of the progress reports for one task.
+//! A stream of the progress reports for one job.
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -17,13 +17,13 @@ use crate::base::session::wait_for_watch;
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::waiting::Waiters;
-use crate::tasks::record::{ProgressHead, TaskId};
+use crate::tasks::record::{JobId, ProgressHead};
 
-/// A progress report from the worker that runs a task.
+/// A progress report from the worker that runs a job.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TaskProgress {
-    /// The ID of the task.
-    pub task: TaskId,
+pub struct JobProgress {
+    /// The ID of the job.
+    pub job: JobId,
     /// The attempt that the report belongs to, starting at 1.
     pub attempt: u32,
     /// The ID of the worker that wrote the report.
@@ -34,34 +34,34 @@ pub struct TaskProgress {
     pub data: Bytes,
 }
 
-impl TaskProgress {
+impl JobProgress {
     /// Decodes a progress znode. Returns `None` if it does not contain a valid record.
-    fn decode(task: &TaskId, record: &Bytes) -> Option<TaskProgress> {
+    fn decode(job: &JobId, record: &Bytes) -> Option<JobProgress> {
         let (ProgressHead { attempt, worker, at_ms }, data) = decode(record).ok()?;
-        Some(TaskProgress { task: task.clone(), attempt, worker, at_ms, data })
+        Some(JobProgress { job: job.clone(), attempt, worker, at_ms, data })
     }
 }
 
-/// Syncs, then returns the latest report of a task.
+/// Syncs, then returns the latest report of a job.
 pub(crate) async fn read_progress(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
-) -> Result<Option<TaskProgress>, Error> {
-    let path = layout.progress_of(task);
+    job: &JobId,
+) -> Result<Option<JobProgress>, Error> {
+    let path = layout.progress_of(job);
     let synced = client.sync(&path);
     let found = client.get(&path);
     synced.await?;
-    Ok(none_if_missing(found.await)?.and_then(|(data, _)| TaskProgress::decode(task, &data)))
+    Ok(none_if_missing(found.await)?.and_then(|(data, _)| JobProgress::decode(job, &data)))
 }
 
-/// A stream of a task's progress reports, returned by [`crate::TaskQueue::progress`].
+/// A stream of a job's progress reports, returned by [`crate::TaskQueue::progress`].
 ///
 /// Only the latest report is stored. The stream may skip a report that is overwritten before it is
-/// read, or that is written just before the task finishes.
+/// read, or that is written just before the job finishes.
 #[derive(Debug)]
 pub struct Progress {
-    items: mpsc::Receiver<Result<TaskProgress, Error>>,
+    items: mpsc::Receiver<Result<JobProgress, Error>>,
     task: JoinHandle<()>,
 }
 
@@ -69,14 +69,14 @@ impl Progress {
     pub(crate) fn open(
         client: Client,
         layout: Layout,
-        task: TaskId,
+        job: JobId,
         waiters: Arc<Waiters>,
     ) -> Progress {
         // The channel has room for one report. We only read the next report once the channel is
         // empty, which keeps stale reports from queueing up.
         let (sender, items) = mpsc::channel(1);
         let task = tokio::spawn(async move {
-            let mut follower = ProgressFollower { client, layout, task, waiters };
+            let mut follower = ProgressFollower { client, layout, job, waiters };
             if let Err(error) = follower.run(&sender).await {
                 // Sending only fails if the stream has been dropped.
                 drop(sender.send(Err(error)).await);
@@ -85,17 +85,17 @@ impl Progress {
         Progress { items, task }
     }
 
-    /// Returns the next report, or `None` once the task has finished. The stream ends after an
+    /// Returns the next report, or `None` once the job has finished. The stream ends after an
     /// error.
     ///
     /// This method is cancel safe.
-    pub async fn next(&mut self) -> Option<Result<TaskProgress, Error>> {
+    pub async fn next(&mut self) -> Option<Result<JobProgress, Error>> {
         self.items.recv().await
     }
 }
 
 impl Stream for Progress {
-    type Item = Result<TaskProgress, Error>;
+    type Item = Result<JobProgress, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.items.poll_recv(cx)
@@ -108,9 +108,9 @@ impl Drop for Progress {
     }
 }
 
-type ReportSender = mpsc::Sender<Result<TaskProgress, Error>>;
+type ReportSender = mpsc::Sender<Result<JobProgress, Error>>;
 
-/// Identifies one report of a task.
+/// Identifies one report of a job.
 #[derive(Clone, Copy, PartialEq)]
 struct ReportZxids {
     czxid: i64,
@@ -120,12 +120,12 @@ struct ReportZxids {
 struct ProgressFollower {
     client: Client,
     layout: Layout,
-    task: TaskId,
+    job: JobId,
     waiters: Arc<Waiters>,
 }
 
 impl ProgressFollower {
-    /// Forwards reports until the task finishes or the receiver is dropped. Continues in a new
+    /// Forwards reports until the job finishes or the receiver is dropped. Continues in a new
     /// session if the session expires.
     async fn run(&mut self, sender: &ReportSender) -> Result<(), Error> {
         let mut last_sent = None;
@@ -141,8 +141,8 @@ impl ProgressFollower {
         sender: &ReportSender,
         last_sent: &mut Option<ReportZxids>,
     ) -> Result<(), Error> {
-        let ProgressFollower { client, layout, task, waiters } = self;
-        let mut ended = pin!(waiters.wait_until_finished(client, layout, task));
+        let ProgressFollower { client, layout, job, waiters } = self;
+        let mut ended = pin!(waiters.wait_until_finished(client, layout, job));
         loop {
             // Keep polling `ended` while the reader is slow. It may hold the permit for searches.
             let permit = tokio::select! {
@@ -160,16 +160,13 @@ impl ProgressFollower {
     }
 
     /// Waits for a report that has not been delivered yet.
-    async fn next_report(
-        &self,
-        last_sent: &mut Option<ReportZxids>,
-    ) -> Result<TaskProgress, Error> {
+    async fn next_report(&self, last_sent: &mut Option<ReportZxids>) -> Result<JobProgress, Error> {
         loop {
             let (found, watch) = self.read_and_watch().await?;
             if let Some((data, stat)) = found {
                 let zxids = ReportZxids { czxid: stat.czxid, mzxid: stat.mzxid };
                 if last_sent.replace(zxids) != Some(zxids)
-                    && let Some(report) = TaskProgress::decode(&self.task, &data)
+                    && let Some(report) = JobProgress::decode(&self.job, &data)
                 {
                     return Ok(report);
                 }
@@ -180,7 +177,7 @@ impl ProgressFollower {
 
     /// Reads the current report, if any, and sets a watch for the next one.
     async fn read_and_watch(&self) -> Result<(Option<(Bytes, Stat)>, Watch), Error> {
-        let path = self.layout.progress_of(&self.task);
+        let path = self.layout.progress_of(&self.job);
         loop {
             match self.client.get_watch(&path).await {
                 Ok((data, stat, watch)) => return Ok((Some((data, stat)), watch)),

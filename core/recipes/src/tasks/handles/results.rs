@@ -1,5 +1,5 @@
 //! A stream of all results and dead letters in a queue. The stream does not need a separate watch
-//! for each task.
+//! for each job.
 
 use std::collections::BTreeSet;
 use std::pin::Pin;
@@ -22,47 +22,47 @@ use crate::base::session::{session_ended_error, wait_for_connection};
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::layout::{Layout, QueueNode, RecordKind};
-use crate::tasks::record::{Cause, DeadHead, ResultHead, TaskId};
+use crate::tasks::record::{Cause, DeadHead, JobId, ResultHead};
 
 /// The maximum number of results that are being read, or are waiting for room in the channel.
 const MAX_IN_FLIGHT: usize = 64;
 /// The maximum number of results in the channel to the reader.
 const CHANNEL_CAPACITY: usize = 16;
 
-/// The outcome of a finished task.
+/// The outcome of a finished job.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TaskResult {
-    /// The ID of the task.
-    pub task: TaskId,
-    /// The number of the last attempt, starting at 1. It is 0 if the znode was not a valid task
+pub struct JobResult {
+    /// The ID of the job.
+    pub job: JobId,
+    /// The number of the last attempt, starting at 1. It is 0 if the znode was not a valid job
     /// record.
     pub attempt: u32,
-    /// The ID of the worker that held the task when it finished. Empty if the task was not
+    /// The ID of the worker that held the job when it finished. Empty if the job was not
     /// assigned.
     pub worker: String,
-    /// The result of the task, or the failure reason if it became a dead letter.
+    /// The result of the job, or the failure reason if it became a dead letter.
     pub result: Result<Bytes, String>,
 }
 
-/// Reads the result or the dead letter of a task, and the cause if the task failed. Returns `None`
-/// if the task has no record of that kind.
+/// Reads the result or the dead letter of a job, and the cause if the job failed. Returns `None`
+/// if the job has no record of that kind.
 pub(crate) async fn read_result(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
     kind: RecordKind,
-) -> Result<Option<(TaskResult, Option<Cause>)>, Error> {
-    let found = none_if_missing(bulk::get(client, &kind.path(layout, task)).await)?;
-    Ok(found.map(|(data, _)| parse_result(task.clone(), kind, &data)))
+) -> Result<Option<(JobResult, Option<Cause>)>, Error> {
+    let found = none_if_missing(bulk::get(client, &kind.path(layout, job)).await)?;
+    Ok(found.map(|(data, _)| parse_result(job.clone(), kind, &data)))
 }
 
-/// Decodes a result or a dead letter, and the cause if the task failed. An invalid record counts as
+/// Decodes a result or a dead letter, and the cause if the job failed. An invalid record counts as
 /// a failure.
 pub(crate) fn parse_result(
-    task: TaskId,
+    job: JobId,
     kind: RecordKind,
     data: &Bytes,
-) -> (TaskResult, Option<Cause>) {
+) -> (JobResult, Option<Cause>) {
     let decoded = match kind {
         RecordKind::Done => decode::<ResultHead>(data)
             .map(|(head, body)| (head.attempt, head.worker, Ok(body), None)),
@@ -71,17 +71,17 @@ pub(crate) fn parse_result(
     };
     let (attempt, worker, result, cause) =
         decoded.unwrap_or_else(|reason| (0, String::new(), Err(reason), Some(Cause::Unreadable)));
-    (TaskResult { task, attempt, worker, result }, cause)
+    (JobResult { job, attempt, worker, result }, cause)
 }
 
 /// A stream of a queue's results and dead letters, returned by [`crate::TaskQueue::results`]. Each
-/// record appears once, so a task that fails and is then retried appears again.
+/// record appears once, so a job that fails and is then retried appears again.
 ///
 /// The stream reads at most 80 results ahead of its reader. It misses a result that is deleted
 /// before then, and logs a warning the first time that this happens.
 #[derive(Debug)]
 pub struct Results {
-    results: mpsc::Receiver<Result<TaskResult, Error>>,
+    results: mpsc::Receiver<Result<JobResult, Error>>,
     task: JoinHandle<()>,
 }
 
@@ -105,13 +105,13 @@ impl Results {
     /// error.
     ///
     /// This method is cancel safe.
-    pub async fn next(&mut self) -> Option<Result<TaskResult, Error>> {
+    pub async fn next(&mut self) -> Option<Result<JobResult, Error>> {
         self.results.recv().await
     }
 }
 
 impl Stream for Results {
-    type Item = Result<TaskResult, Error>;
+    type Item = Result<JobResult, Error>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         self.results.poll_recv(cx)
@@ -124,15 +124,15 @@ impl Drop for Results {
     }
 }
 
-/// A finished task, and the kind of its record.
-type Found = (TaskId, RecordKind);
+/// A finished job, and the kind of its record.
+type Found = (JobId, RecordKind);
 type Read = (Found, Result<Option<(Bytes, Stat)>, Error>);
 type Reads = FuturesUnordered<Pin<Box<dyn Future<Output = Read> + Send>>>;
 
 struct ResultFollower {
     client: Client,
     layout: Layout,
-    sender: mpsc::Sender<Result<TaskResult, Error>>,
+    sender: mpsc::Sender<Result<JobResult, Error>>,
     /// The records that we have delivered or queued for delivery. We use this set to filter out
     /// duplicates, because a record can appear in a watch event and in several listings.
     seen: BTreeSet<Found>,
@@ -175,11 +175,11 @@ impl ResultFollower {
             // watches, even for results that have been deleted again.
             let deliverable = async { Some((sender.reserve().await.ok()?, reads.next().await?)) };
             tokio::select! {
-                Some((permit, ((task, kind), outcome))) = deliverable => match outcome {
-                    Ok(Some((data, _))) => permit.send(Ok(parse_result(task, kind, &data).0)),
-                    Ok(None) => self.skip(&(task, kind)),
+                Some((permit, ((job, kind), outcome))) = deliverable => match outcome {
+                    Ok(Some((data, _))) => permit.send(Ok(parse_result(job, kind, &data).0)),
+                    Ok(None) => self.skip(&(job, kind)),
                     Err(error) => {
-                        self.todo.insert((task, kind));
+                        self.todo.insert((job, kind));
                         self.requeue(reads).await;
                         return Err(error);
                     }
@@ -223,11 +223,11 @@ impl ResultFollower {
         let list = |parent| Listing::ascending(parent, FULL_PAGE).collect(&self.client);
         let done = list(self.layout.results()).await?;
         let dead = list(self.layout.dead()).await?;
-        let done = done.into_iter().map(|task| (task, RecordKind::Done));
-        let dead = dead.into_iter().map(|task| (task, RecordKind::Dead));
+        let done = done.into_iter().map(|job| (job, RecordKind::Done));
+        let dead = dead.into_iter().map(|job| (job, RecordKind::Dead));
         let listed: BTreeSet<Found> = done.chain(dead).collect();
-        // Remove deleted records from `seen`. If the queue's root was deleted, task numbering
-        // starts over. Stale entries would then make new tasks look like duplicates.
+        // Remove deleted records from `seen`. If the queue's root was deleted, job numbering
+        // starts over. Stale entries would then make new jobs look like duplicates.
         self.seen.retain(|found| listed.contains(found));
         for found in listed {
             self.enqueue(found);
@@ -243,8 +243,8 @@ impl ResultFollower {
 
     fn handle_event(&mut self, event: WatchEvent) {
         let found = match self.layout.parse_path(&event.path) {
-            Some(QueueNode::Result(task)) => (task, RecordKind::Done),
-            Some(QueueNode::Dead(task)) => (task, RecordKind::Dead),
+            Some(QueueNode::Result(job)) => (job, RecordKind::Done),
+            Some(QueueNode::Dead(job)) => (job, RecordKind::Dead),
             _ => return,
         };
         match event.kind {
@@ -259,12 +259,12 @@ impl ResultFollower {
     }
 
     /// Stops tracking a record that cannot be read anymore.
-    fn skip(&mut self, found @ (task, _): &Found) {
+    fn skip(&mut self, found @ (job, _): &Found) {
         self.seen.remove(found);
         if !std::mem::replace(&mut self.has_warned, true) {
             let root = self.layout.root();
             let advice = "read faster, or keep results for longer";
-            tracing::warn!(%task, root, "the stream of results skips a missing record; {advice}");
+            tracing::warn!(task = %job, root, "the stream of results skips a missing record; {advice}");
         }
     }
 

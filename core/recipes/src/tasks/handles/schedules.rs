@@ -20,7 +20,7 @@ use crate::tasks::model::schedule::definition::ScheduleDefinition;
 use crate::tasks::model::schedule::record::{ScheduleRecord, ScheduleStatus};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::fence::Fence;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// The maximum number of concurrent schedule reads.
 pub(super) const MAX_IN_FLIGHT: usize = 64;
@@ -30,10 +30,10 @@ pub(super) type Found = Result<ScheduleRecord, String>;
 
 /// A handle to the schedules of the task queue under one root.
 ///
-/// The leading [`crate::Master`] submits one task for each due time, even across a change of
-/// leader. Workers receive these tasks like any others. If the queue has no master, the schedules
+/// The leading [`crate::Master`] submits one job for each due time, even across a change of
+/// leader. Workers receive these jobs like any others. If the queue has no master, the schedules
 /// are kept, and each schedule's [`crate::MissedTimes`] policy later decides how to handle the
-/// missed times. Pausing the queue does not stop schedules from submitting tasks.
+/// missed times. Pausing the queue does not stop schedules from submitting jobs.
 ///
 /// The handle and its clones use a single session. All calls retry after a disconnect and observe
 /// the earlier writes of other sessions.
@@ -101,7 +101,7 @@ impl Schedules {
         Ok(records.into_iter().map(|(name, record)| record.status(name, now_ms)).collect())
     }
 
-    /// Removes a schedule. Returns `false` if it does not exist. Tasks that it has already
+    /// Removes a schedule. Returns `false` if it does not exist. Jobs that it has already
     /// submitted are not affected.
     ///
     /// # Errors
@@ -128,7 +128,7 @@ impl Schedules {
         }
     }
 
-    /// Pauses a schedule. Once this call returns, the schedule submits no tasks until
+    /// Pauses a schedule. Once this call returns, the schedule submits no jobs until
     /// [`Schedules::resume`] is called.
     ///
     /// # Errors
@@ -146,18 +146,18 @@ impl Schedules {
         self.set_paused(name, false).await
     }
 
-    /// Submits the schedule's task immediately, even if the schedule is paused. The regular due
-    /// times are not affected, and [`crate::Overlap::Skip`] ignores this task. If an unfinished
-    /// task has the schedule's key, the call returns that task.
+    /// Submits the schedule's job immediately, even if the schedule is paused. The regular due
+    /// times are not affected, and [`crate::Overlap::Skip`] ignores this job. If an unfinished
+    /// job has the schedule's key, the call returns that job.
     ///
     /// # Errors
     /// Returns the same errors as [`Schedules::pause`].
-    pub async fn run(&self, name: &str) -> Result<TaskId, Error> {
+    pub async fn run(&self, name: &str) -> Result<JobId, Error> {
         let path = self.path(name)?;
         let found = retry_on_disconnect(&self.client, || self.read(&path)).await?;
         let ScheduleRecord { head, payload } = existing(name, &path, found.unzip().0)?;
         let queue = TaskQueue::new(self.client.clone(), self.layout.root());
-        queue.submit_scheduled(head.task, payload).await
+        queue.submit_scheduled(head.job, payload).await
     }
 
     async fn set_paused(&self, name: &str, paused: bool) -> Result<(), Error> {

@@ -5,8 +5,8 @@ use serde::Serialize;
 
 use super::Inspector;
 use super::scan::RecordCursor;
-use crate::tasks::model::task::TaskState;
-use crate::tasks::record::TaskId;
+use crate::tasks::model::task::Place;
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::links::Links;
 
@@ -33,11 +33,11 @@ impl Inspector<'_> {
     /// Returns `NO_AUTH` if the user may not read a parent znode.
     pub fn dependents_of_range(
         &self,
-        [first, last]: [&TaskId; 2],
+        [first, last]: [&JobId; 2],
         after: Option<&str>,
     ) -> Result<Dependents, Error> {
         let wanted = CompactId::of(first)..=CompactId::of(last);
-        let places = [TaskState::Waiting, TaskState::Assigned, TaskState::Dead];
+        let places = [Place::Waiting, Place::Assigned, Place::Dead];
         let mut scan = RecordCursor::new(self, places, after, true);
         let mut dependents = Vec::new();
         while let Some(record) = scan.next()? {

@@ -15,7 +15,7 @@ const MAX_BINARY: usize = 1_024;
 
 /// The maximum size of an excerpt in a list, in bytes.
 pub(super) const PREVIEW: usize = 160;
-/// The maximum size of an excerpt on a task's own page, in bytes.
+/// The maximum size of an excerpt on a job's own page, in bytes.
 pub(super) const FULL: usize = 64 << 10;
 
 /// The beginning of a payload, a result or a progress report.

@@ -14,14 +14,14 @@ use crate::base::session::invalid_argument;
 use crate::tasks::handles::queue::TaskQueue;
 use crate::tasks::model::selection::JobSelection;
 use crate::tasks::model::state::{JobState, STATES, Standing};
-use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::task::{FoundJob, Place};
 use crate::tasks::model::waiting::{WaitReason, Workforce};
 use crate::tasks::operations::metrics::counts;
-use crate::tasks::operations::scan::{MAX_IN_FLIGHT, Place, Scan};
+use crate::tasks::operations::scan::{ListedPlace, MAX_IN_FLIGHT, Scan};
 use crate::tasks::operations::status::{StateCounts, StateReader};
 use crate::tasks::record::metadata::Metadata;
-use crate::tasks::record::needs::function_ability;
-use crate::tasks::record::{Cause, TaskId};
+use crate::tasks::record::needs::task_ability;
+use crate::tasks::record::{Cause, JobId};
 
 /// The maximum number of jobs on a page.
 const MAX_PAGE: u16 = 1_000;
@@ -59,14 +59,14 @@ pub struct JobView {
 }
 
 impl JobView {
-    pub(crate) fn new(found: FoundTask, standing: Standing) -> JobView {
+    pub(crate) fn new(found: FoundJob, standing: Standing) -> JobView {
         let state = standing.state();
         let attempts = standing.attempts(&found);
-        let name = found.function().to_owned();
+        let name = found.task().to_owned();
         let due_ms = found.due_ms().unwrap_or(0);
         let inputs = found.dependencies().iter().map(|input| input.expand().to_string()).collect();
 
-        let FoundTask { id, head, worker, payload, ended_ms, .. } = found;
+        let FoundJob { id, head, worker, payload, ended_ms, .. } = found;
         let cause = head.history.last_failure.as_ref().map(|last| last.cause);
         let error_type = head.history.error_type().to_owned();
         let (reason, trace) =
@@ -106,7 +106,7 @@ pub struct JobFilter {
     /// The names of the jobs' tasks. An empty list selects all.
     pub names: Vec<String>,
     /// The last job of the previous page.
-    pub after: Option<TaskId>,
+    pub after: Option<JobId>,
     /// Whether to list the highest ID first.
     pub is_descending: bool,
     /// The maximum number of jobs on the page.
@@ -126,7 +126,7 @@ impl JobFilter {
 
     /// Returns the numbers of the jobs that follow the previous page.
     pub(crate) fn numbers(&self) -> Range<u64> {
-        match self.after.as_ref().map(TaskId::sequence) {
+        match self.after.as_ref().map(JobId::sequence) {
             None => 0..u64::MAX,
             Some(last) if self.is_descending => 0..last,
             Some(last) => last.saturating_add(1)..u64::MAX,
@@ -182,7 +182,7 @@ impl JobReader {
     ///
     /// # Errors
     /// See [`JobReader`].
-    pub async fn job(self, id: &TaskId) -> Result<Option<JobView>, Error> {
+    pub async fn job(self, id: &JobId) -> Result<Option<JobView>, Error> {
         let Some(found) = self.0.find(id).await? else { return Ok(None) };
         let (standing, wait) = self.0.explain(&found).await?;
         Ok(Some(JobView::new(found, standing).waiting_for(wait)))
@@ -224,7 +224,7 @@ impl JobReader {
     async fn read_selected(
         &self,
         reader: &mut Scan<'_>,
-        mut listed: &[(TaskId, Place)],
+        mut listed: &[(JobId, ListedPlace)],
         selection: &JobSelection,
         wanted: usize,
     ) -> Result<Vec<JobView>, Error> {
@@ -237,7 +237,7 @@ impl JobReader {
             let (batch, rest) = listed.split_at(window(&self.0.client, len.min(MAX_IN_FLIGHT)));
             listed = rest;
             examined += batch.len();
-            let mut records = VecDeque::from(reader.read_tasks(batch).await?);
+            let mut records = VecDeque::from(reader.read_jobs(batch).await?);
             while !records.is_empty() {
                 let selected = self.0.take_selected(&mut records, selection).await?;
                 jobs.extend(
@@ -253,10 +253,10 @@ impl JobReader {
     async fn preselect(
         &self,
         scan: &mut Scan<'_>,
-        listed: &[(TaskId, Place)],
+        listed: &[(JobId, ListedPlace)],
         selection: &JobSelection,
-    ) -> Result<Vec<(TaskId, Place)>, Error> {
-        let mut heads = VecDeque::from(scan.read_tasks(listed).await?);
+    ) -> Result<Vec<(JobId, ListedPlace)>, Error> {
+        let mut heads = VecDeque::from(scan.read_jobs(listed).await?);
         let mut jobs = Vec::new();
         while !heads.is_empty() {
             let selected = self.0.take_selected(&mut heads, selection).await?.into_iter();
@@ -279,7 +279,7 @@ impl JobReader {
         )
         .await?;
         // The dead letters come last, so that a job that fails meanwhile is not missed.
-        self.0.count(TaskState::Dead, SAMPLE_BYTES, &mut counts).await?;
+        self.0.count(Place::Dead, SAMPLE_BYTES, &mut counts).await?;
         let StateCounts { mut states, is_estimate, .. } = counts;
         states.insert(JobState::Done, totals.done);
         Ok(JobCounts { states, workers: totals.workers, is_paused: paused.is_some(), is_estimate })
@@ -297,7 +297,7 @@ impl JobReader {
         let workers = retry_on_disconnect(client, || counts(client, layout)).await?.workers;
         let mut is_paused = false;
         for name in names {
-            is_paused |= queue.function_control(name).await?.is_paused();
+            is_paused |= queue.task_control(name).await?.is_paused();
         }
         Ok(JobCounts {
             workers,
@@ -305,30 +305,27 @@ impl JobReader {
         })
     }
 
-    /// Returns those of `names` that no worker has a function for. The list is empty if no worker
+    /// Returns those of `names` that no worker has a task for. The list is empty if no worker
     /// is registered, or if a registration has not been read.
     ///
     /// # Errors
     /// See [`JobReader`].
-    pub async fn unknown_functions(
-        queue: &TaskQueue,
-        names: &[String],
-    ) -> Result<Vec<String>, Error> {
+    pub async fn unknown_tasks(queue: &TaskQueue, names: &[String]) -> Result<Vec<String>, Error> {
         let Workforce { registered, workers, .. } =
             Self::open(queue).await?.0.workforce(None).await?;
         let is_unknown = |name: &&String| {
-            let ability = function_ability(name);
+            let ability = task_ability(name);
             workers.iter().all(|worker| !worker.head.abilities.contains(&ability))
         };
         let knows_all = registered > 0 && registered == workers.len();
         Ok(names.iter().filter(|_| knows_all).filter(is_unknown).cloned().collect())
     }
 
-    /// Counts the selected jobs of each function by state. A count of 0 is left out.
+    /// Counts the selected jobs of each task by state. A count of 0 is left out.
     ///
     /// # Errors
     /// See [`JobReader`].
-    pub async fn counts_by_function(
+    pub async fn counts_by_task(
         self,
         selection: &JobSelection,
     ) -> Result<BTreeMap<String, BTreeMap<JobState, u64>>, Error> {

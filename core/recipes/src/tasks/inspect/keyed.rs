@@ -1,4 +1,4 @@
-//! Describes the task that an idempotence key refers to, through a client.
+//! Describes the job that an idempotence key refers to, through a client.
 
 use bytes::Bytes;
 use pinfold_client::Error;
@@ -6,17 +6,17 @@ use serde::Serialize;
 
 use crate::tasks::handles::queue::TaskQueue;
 use crate::tasks::model::state::{JobState, Standing};
-use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::task::{FoundJob, Place};
 use crate::tasks::operations::status::StateReader;
 use crate::tasks::record::metadata::Metadata;
 
-/// A task in any state. Times are in milliseconds since the Unix epoch, or 0 if unknown.
+/// A job in any state. Times are in milliseconds since the Unix epoch, or 0 if unknown.
 #[derive(Debug, Serialize)]
-pub struct KeyedTask {
-    /// The result of a successful task, and the payload of any other.
+pub struct KeyedJob {
+    /// The result of a successful job, and the payload of any other.
     #[serde(skip)]
     pub data: Bytes,
-    /// The kind of record. A task that is assigned but not running counts as waiting.
+    /// The kind of record. A job that is assigned but not running counts as waiting.
     state: &'static str,
     name: String,
     /// The number of attempts that have started.
@@ -31,27 +31,27 @@ pub struct KeyedTask {
     metadata: Metadata,
 }
 
-impl KeyedTask {
-    /// Returns the task that has `key`, or `None` if there is none.
+impl KeyedJob {
+    /// Returns the job that has `key`, or `None` if there is none.
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
-    pub async fn find(queue: &TaskQueue, key: &str) -> Result<Option<KeyedTask>, Error> {
+    pub async fn find(queue: &TaskQueue, key: &str) -> Result<Option<KeyedJob>, Error> {
         let Some((id, location)) = queue.locate_by_key(key).await? else { return Ok(None) };
         let (client, layout) = queue.session();
         let found = location.decode(id);
         let standing = StateReader::new(&client, &layout).standing(&found).await?;
-        Ok(Some(KeyedTask::new(found, standing)))
+        Ok(Some(KeyedJob::new(found, standing)))
     }
 
-    pub(crate) fn new(found: FoundTask, standing: Standing) -> KeyedTask {
-        let name = found.function().to_owned();
+    pub(crate) fn new(found: FoundJob, standing: Standing) -> KeyedJob {
+        let name = found.task().to_owned();
         let attempts = standing.attempts(&found);
-        let FoundTask { place, head, worker, payload, result, ended_ms, .. } = found;
-        let place = if standing.state() == JobState::Waiting { TaskState::Waiting } else { place };
+        let FoundJob { place, head, worker, payload, result, ended_ms, .. } = found;
+        let place = if standing.state() == JobState::Waiting { Place::Waiting } else { place };
         let (reason, trace) =
             head.history.last_failure.map(|last| (last.reason, last.trace)).unwrap_or_default();
-        KeyedTask {
+        KeyedJob {
             data: result.or(payload.map(|(data, _)| data)).unwrap_or_default(),
             state: place.as_str(),
             name,

@@ -1,22 +1,22 @@
-//! The workers of a queue and the tasks that they hold, for the server's metrics.
+//! The workers of a queue and the jobs that they hold, for the server's metrics.
 
 use pinfold_client::Error;
 
 use super::{Inspector, child_count};
 use crate::tasks::model::state::{Facts, Holder, Standing, classify};
-use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::task::{FoundJob, Place};
 use crate::tasks::model::waiting::MAX_ASSIGNMENTS_READ;
-use crate::tasks::record::{TaskId, worker_head};
+use crate::tasks::record::{JobId, worker_head};
 
-/// The counts of a queue that need no record of a waiting task.
+/// The counts of a queue that need no record of a waiting job.
 #[derive(Debug, Default)]
 #[non_exhaustive]
 pub struct QueueLoad {
-    /// The number of tasks that a live worker has started.
+    /// The number of jobs that a live worker has started.
     pub running: u64,
-    /// The number of tasks that a live worker holds, but has not started.
+    /// The number of jobs that a live worker holds, but has not started.
     pub offered: u64,
-    /// The number of tasks that are still assigned to a worker that has vanished.
+    /// The number of jobs that are still assigned to a worker that has vanished.
     pub orphaned: u64,
     /// The number of dead letters.
     pub dead: u64,
@@ -72,10 +72,9 @@ impl Inspector<'_> {
     ) -> Result<(), Error> {
         let facts = Facts { holder: Some(holder), ..Facts::default() };
         for (name, znode) in self.all_children(&self.layout.assignments(worker))? {
-            let (Some(id), Some(znode)) = (TaskId::parse(&name), znode) else { continue };
-            let task =
-                FoundTask::new(id, TaskState::Assigned, String::new(), znode.data, znode.stat);
-            match classify(&task, &facts) {
+            let (Some(id), Some(znode)) = (JobId::parse(&name), znode) else { continue };
+            let job = FoundJob::new(id, Place::Assigned, String::new(), znode.data, znode.stat);
+            match classify(&job, &facts) {
                 Standing::Offered => load.offered += 1,
                 Standing::Orphaned { .. } => load.orphaned += 1,
                 _ => load.running += 1,

@@ -12,7 +12,7 @@ use super::search::JobQuery;
 use super::state::WaitView;
 use crate::tasks::model::error_kind::pattern_of;
 use crate::tasks::model::state::JobState;
-use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::task::{FoundJob, Place};
 
 /// The number of tasks and errors after which a call ends early, which limits its response.
 const MAX_ENTRIES: usize = 500;
@@ -70,7 +70,7 @@ struct ErrorTally {
 }
 
 impl ErrorTally {
-    fn add(&mut self, job: &FoundTask, state: JobState) {
+    fn add(&mut self, job: &FoundJob, state: JobState) {
         *self.counts.entry(state).or_default() += 1;
         let message = label(job.error_message());
         self.is_mixed |= !self.latest_job.is_empty() && message != self.latest_message;
@@ -85,7 +85,7 @@ impl ErrorTally {
 }
 
 impl FailureGroup {
-    fn add(&mut self, job: &FoundTask, state: JobState) {
+    fn add(&mut self, job: &FoundJob, state: JobState) {
         self.tally.add(job, state);
         let Some(messages) = &mut self.messages else { return };
         let pattern = pattern_of(job.error_message());
@@ -101,7 +101,7 @@ impl FailureGroup {
 }
 
 /// Returns the error of a job that has failed, or that waits for another attempt after a failure.
-fn current_error(job: &FoundTask, state: JobState) -> Option<&str> {
+fn current_error(job: &FoundJob, state: JobState) -> Option<&str> {
     let is_failing = matches!(state, JobState::Failed | JobState::Delayed | JobState::Waiting);
     if is_failing { job.error_name() } else { None }
 }
@@ -116,7 +116,7 @@ impl Inspector<'_> {
         let selection = self.selection_of(query);
         let aliases = self.aliases();
         let places = selection.places();
-        let context = self.wait_context(places.first().copied().unwrap_or(TaskState::Done))?;
+        let context = self.wait_context(places.first().copied().unwrap_or(Place::Done))?;
         let mut scan = RecordCursor::new(self, places, after, true);
 
         let mut tasks = BTreeMap::<String, TaskCounts>::new();
@@ -124,7 +124,7 @@ impl Inspector<'_> {
         while tasks.len() + failures.len() < MAX_ENTRIES
             && let Some((job, state)) = scan.next_match(&selection)?
         {
-            let task = aliases.current_name(job.function());
+            let task = aliases.current_name(job.task());
             let entry = tasks.entry(task.to_owned()).or_default();
             *entry.counts.entry(state).or_default() += 1;
             if state == JobState::Waiting && entry.wait.is_none() {

@@ -9,8 +9,8 @@ use pinfold_client::{Error, ErrorCode};
 
 use super::{BATCH, Inspector, ListedChild, StoredZnode};
 use crate::tasks::model::state::{Facts, Holder, Inputs, JobState, classify};
-use crate::tasks::model::task::{FoundTask, TaskState};
-use crate::tasks::record::TaskId;
+use crate::tasks::model::task::{FoundJob, Place};
+use crate::tasks::record::JobId;
 
 /// The budget of one request, in reads of small znodes.
 pub(super) const STEP: usize = 10_000;
@@ -19,31 +19,31 @@ const BYTES_PER_READ: usize = 4_096;
 
 /// The record of a job that the user may read.
 pub(super) struct JobRecord {
-    id: TaskId,
-    pub(super) place: TaskState,
+    id: JobId,
+    pub(super) place: Place,
     worker: String,
     pub(super) znode: StoredZnode,
 }
 
 impl JobRecord {
-    fn of(child: ListedChild, place: TaskState, worker: &str) -> Option<JobRecord> {
+    fn of(child: ListedChild, place: Place, worker: &str) -> Option<JobRecord> {
         let (name, znode) = child;
         Some(JobRecord {
-            id: TaskId::parse(&name)?,
+            id: JobId::parse(&name)?,
             place,
             worker: worker.to_owned(),
             znode: znode?,
         })
     }
 
-    pub(super) fn decode(self) -> FoundTask {
-        FoundTask::new(self.id, self.place, self.worker, self.znode.data, self.znode.stat)
+    pub(super) fn decode(self) -> FoundJob {
+        FoundJob::new(self.id, self.place, self.worker, self.znode.data, self.znode.stat)
     }
 }
 
 /// The records of one place that a scan has not returned yet.
 struct PlaceCursor {
-    place: TaskState,
+    place: Place,
     buffered: VecDeque<JobRecord>,
     /// The name of the last child that was listed.
     position: Option<String>,
@@ -55,7 +55,7 @@ pub(super) struct RecordCursor<'a> {
     sources: Vec<PlaceCursor>,
     is_descending: bool,
     /// The last job that was returned.
-    last: Option<TaskId>,
+    last: Option<JobId>,
     budget: usize,
     now_ms: i64,
     holders: HashMap<String, Holder>,
@@ -65,7 +65,7 @@ impl<'a> RecordCursor<'a> {
     /// Prepares to read the jobs in `places` that follow the ID `after`.
     pub(super) fn new(
         queue: &'a Inspector<'a>,
-        places: impl IntoIterator<Item = TaskState>,
+        places: impl IntoIterator<Item = Place>,
         after: Option<&str>,
         is_descending: bool,
     ) -> RecordCursor<'a> {
@@ -119,14 +119,14 @@ impl<'a> RecordCursor<'a> {
     }
 
     /// Returns the state of a job, and charges for the inputs that this reads.
-    pub(super) fn state_of(&mut self, job: &FoundTask) -> JobState {
+    pub(super) fn state_of(&mut self, job: &FoundJob) -> JobState {
         let queue = self.queue;
         let inputs = match job.place {
-            TaskState::Waiting => queue.inputs_until_pending(job),
+            Place::Waiting => queue.inputs_until_pending(job),
             _ => Inputs::default(),
         };
         self.charge(inputs.done);
-        let holder = (job.place == TaskState::Assigned).then(|| {
+        let holder = (job.place == Place::Assigned).then(|| {
             &*self.holders.entry(job.worker.clone()).or_insert_with(|| queue.holder(&job.worker))
         });
         classify(job, &Facts { now_ms: self.now_ms, inputs, holder }).state()
@@ -146,7 +146,7 @@ impl PlaceCursor {
     fn read(&mut self, queue: &Inspector<'_>, is_descending: bool) -> Result<(), Error> {
         let place = self.place;
         let after = self.position.as_deref();
-        if place == TaskState::Assigned {
+        if place == Place::Assigned {
             // The workers' capacity limits the assignments, so they are read at once.
             let mut records = queue.assignments()?;
             records.retain(|record| match (after, is_descending) {
@@ -180,7 +180,7 @@ impl Inspector<'_> {
                 listed => listed?.into_iter(),
             };
             records.extend(
-                children.filter_map(|child| JobRecord::of(child, TaskState::Assigned, &worker)),
+                children.filter_map(|child| JobRecord::of(child, Place::Assigned, &worker)),
             );
         }
         Ok(records)

@@ -25,7 +25,7 @@ struct DefinitionView {
     missed: MissedTimes,
     skips_overlap: bool,
     #[serde(rename = "function")]
-    function: String,
+    task: String,
     payload: Excerpt,
     is_paused: bool,
     last_ms: Option<i64>,
@@ -61,7 +61,7 @@ impl Inspector<'_> {
             timing: status.schedule.timing,
             missed: status.schedule.missed,
             skips_overlap: status.schedule.overlap == Overlap::Skip,
-            function: label(status.schedule.options.get_name().unwrap_or_default()),
+            task: label(status.schedule.options.get_name().unwrap_or_default()),
             payload: Excerpt::new(&status.schedule.payload, PREVIEW),
             is_paused: status.is_paused,
             last_ms: status.last_ms,

@@ -6,12 +6,12 @@ use serde::Serialize;
 use super::Inspector;
 use super::excerpt::PREVIEW;
 use super::scan::RecordCursor;
-use super::task::TaskRow;
+use super::task::JobRow;
 use crate::tasks::model::selection::JobSelection;
 use crate::tasks::model::selection::text::TextSearch;
 use crate::tasks::model::state::JobState;
-use crate::tasks::model::task::{FoundTask, TaskState};
-use crate::tasks::record::TaskId;
+use crate::tasks::model::task::{FoundJob, Place};
+use crate::tasks::record::JobId;
 
 /// The conditions that a job must all meet. The default selects every job.
 #[derive(Debug, Default)]
@@ -51,7 +51,7 @@ impl RecordCursor<'_> {
     pub(super) fn next_match(
         &mut self,
         selection: &JobSelection,
-    ) -> Result<Option<(FoundTask, JobState)>, Error> {
+    ) -> Result<Option<(FoundJob, JobState)>, Error> {
         while let Some(record) = self.next()? {
             let job = record.decode();
             if selection.has_record(&job) {
@@ -68,7 +68,7 @@ impl RecordCursor<'_> {
 /// A page of jobs. A short page need not be the last, because one call examines few jobs.
 #[derive(Debug, Serialize)]
 pub struct JobPage {
-    jobs: Vec<TaskRow>,
+    jobs: Vec<JobRow>,
     /// The ID after which the next page starts, or `None` if all jobs have been examined.
     next: Option<String>,
 }
@@ -100,7 +100,7 @@ impl Inspector<'_> {
     ) -> Result<JobPage, Error> {
         let selection = self.selection_of(query);
         let places = selection.places();
-        let context = self.wait_context(places.first().copied().unwrap_or(TaskState::Done))?;
+        let context = self.wait_context(places.first().copied().unwrap_or(Place::Done))?;
         let mut scan = RecordCursor::new(self, places, after, is_descending);
         let mut jobs = Vec::new();
         while jobs.len() < limit
@@ -134,7 +134,7 @@ impl Inspector<'_> {
 
     /// Returns `true` if the user may read a job, the job matches `query`, and it has not moved to
     /// another znode after `zxid`.
-    pub fn still_matches(&self, job: &TaskId, query: &JobQuery, zxid: i64) -> bool {
+    pub fn still_matches(&self, job: &JobId, query: &JobQuery, zxid: i64) -> bool {
         let selection = self.selection_of(query);
         self.locate(job).is_ok_and(|job| {
             job.stat.czxid <= zxid

@@ -1,4 +1,4 @@
-//! Reads, from a server's tree, the facts from which the model derives the state of a task and the
+//! Reads, from a server's tree, the facts from which the model derives the state of a job and the
 //! reason why it is waiting.
 
 use std::cell::OnceCell;
@@ -11,7 +11,7 @@ use super::Inspector;
 use super::excerpt::shorten;
 use crate::base::payload::decode;
 use crate::tasks::model::state::{Facts, Holder, Inputs, Standing, classify};
-use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::task::{FoundJob, Place};
 use crate::tasks::model::waiting::{
     LimitUsage, MAX_ASSIGNMENTS_READ, MAX_WORKERS_READ, RegisteredWorker, Restrictions, Vocabulary,
     WaitReason, Workforce, explain_in,
@@ -21,12 +21,12 @@ use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::key_limit::CountedLimit;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::record::window::WindowRecord;
-use crate::tasks::record::{TaskHead, worker_head};
+use crate::tasks::record::{JobHead, worker_head};
 
-/// The maximum length of a reason in bytes. A reason can quote the task's needs.
+/// The maximum length of a reason in bytes. A reason can quote the job's needs.
 const MAX_REASON: usize = 512;
 
-/// Why a task is not running.
+/// Why a job is not running.
 #[derive(Debug, Serialize)]
 pub(super) struct WaitView {
     /// The reason as the SDKs give it, which existing readers of the endpoints expect.
@@ -36,19 +36,19 @@ pub(super) struct WaitView {
     is_unserved: bool,
 }
 
-/// The facts that all waiting tasks of one view share.
+/// The facts that all waiting jobs of one view share.
 #[derive(Default)]
 pub(super) struct WaitContext {
     workforce: Workforce,
     controls: Controls,
-    /// The running tasks of each limit key. They are read for the first limited task.
+    /// The running jobs of each limit key. They are read for the first limited job.
     running: OnceCell<HashMap<String, LimitUsage>>,
 }
 
 impl Inspector<'_> {
-    /// Reads the facts that are needed to explain the tasks in `place`.
-    pub(super) fn wait_context(&self, place: TaskState) -> Result<WaitContext, Error> {
-        if place != TaskState::Waiting {
+    /// Reads the facts that are needed to explain the jobs in `place`.
+    pub(super) fn wait_context(&self, place: Place) -> Result<WaitContext, Error> {
+        if place != Place::Waiting {
             return Ok(WaitContext::default());
         }
         let registrations = self.all_children(&self.layout.workers())?;
@@ -66,23 +66,22 @@ impl Inspector<'_> {
             registered: registrations.len(),
             workers: workers.collect(),
         };
-        let controls = self.function_controls().unwrap_or_default().into_iter().collect();
+        let controls = self.task_controls().unwrap_or_default().into_iter().collect();
         Ok(WaitContext { workforce, controls, running: OnceCell::new() })
     }
 
-    /// Returns the state of a task.
-    pub(super) fn standing(&self, task: &FoundTask) -> Standing {
-        let awaited =
-            if task.place == TaskState::Waiting { task.head.awaited() } else { Vec::new() };
+    /// Returns the state of a job.
+    pub(super) fn standing(&self, job: &FoundJob) -> Standing {
+        let awaited = if job.place == Place::Waiting { job.head.awaited() } else { Vec::new() };
         let mut inputs = Inputs::default();
         for input in awaited {
-            self.add_input(&mut inputs, task, input);
+            self.add_input(&mut inputs, job, input);
         }
-        let holder = (task.place == TaskState::Assigned).then(|| self.holder(&task.worker));
-        classify(task, &Facts { now_ms: self.tree.now_ms(), inputs, holder: holder.as_ref() })
+        let holder = (job.place == Place::Assigned).then(|| self.holder(&job.worker));
+        classify(job, &Facts { now_ms: self.tree.now_ms(), inputs, holder: holder.as_ref() })
     }
 
-    pub(super) fn add_input(&self, inputs: &mut Inputs, task: &FoundTask, input: CompactId) {
+    pub(super) fn add_input(&self, inputs: &mut Inputs, job: &FoundJob, input: CompactId) {
         // A record that the user may not read does exist.
         let stat = |path: String| {
             self.tree
@@ -90,13 +89,13 @@ impl Inspector<'_> {
                 .map_or(Some(Stat::default()), |found| found.map(|znode| znode.stat))
         };
         let mut found = stat(self.layout.result(&input.expand()));
-        if found.is_none() && task.head.options.links.accepts_failure_of(input) {
+        if found.is_none() && job.head.options.links.accepts_failure_of(input) {
             found = stat(self.layout.dead_letter(&input.expand()));
         }
         let has_expired = || {
             let id = input.expand();
-            task.head.options.links.only_follows(input)
-                && !self.has_marker(&self.layout.task(&id))
+            job.head.options.links.only_follows(input)
+                && !self.has_marker(&self.layout.job(&id))
                 && self.locate(&id).is_err()
         };
         inputs.add(input, found.or_else(|| has_expired().then(Stat::default)).as_ref());
@@ -113,26 +112,26 @@ impl Inspector<'_> {
         }
     }
 
-    /// Returns why a task is not running, or `None` if it is running or has finished.
-    pub(super) fn wait_reason(&self, task: &FoundTask, context: &WaitContext) -> Option<WaitView> {
-        let standing = self.standing(task);
-        let control = context.controls.get(task.head.options.needs.function());
+    /// Returns why a job is not running, or `None` if it is running or has finished.
+    pub(super) fn wait_reason(&self, job: &FoundJob, context: &WaitContext) -> Option<WaitView> {
+        let standing = self.standing(job);
+        let control = context.controls.get(job.head.options.needs.task());
         let control = control.cloned().unwrap_or_default();
         let usage =
-            Restrictions::limits(&task.head, &control).map(|limit| match (standing, limit) {
+            Restrictions::limits(&job.head, &control).map(|limit| match (standing, limit) {
                 (Standing::Due { .. }, Some(limit)) => self.limit_usage(&limit, context),
                 _ => LimitUsage::default(),
             });
         let restrictions = Restrictions { control, usage };
         let follows =
-            task.head.scheduling.follows.filter(|_| matches!(standing, Standing::Due { .. }));
+            job.head.scheduling.follows.filter(|_| matches!(standing, Standing::Due { .. }));
         let predecessor = follows.and_then(|other| self.locate(&other.expand()).ok());
 
         let explain = |words| match &predecessor {
-            Some(other) if other.place == TaskState::Assigned => {
+            Some(other) if other.place == Place::Assigned => {
                 Some(WaitReason::follows_in(words, &other.id, &other.worker))
             }
-            _ => explain_in(words, task, standing, &context.workforce, &restrictions),
+            _ => explain_in(words, job, standing, &context.workforce, &restrictions),
         };
         let wait = explain(Vocabulary::QUEUE)?;
         Some(WaitView {
@@ -162,12 +161,12 @@ impl Inspector<'_> {
     fn count_running(&self, workforce: &Workforce) -> HashMap<String, LimitUsage> {
         let workers = self.all_children(&self.layout.assign()).unwrap_or_default();
         let assignments = workers.iter().flat_map(|(worker, _)| {
-            let tasks = self.all_children(&self.layout.assignments(worker)).unwrap_or_default();
-            tasks.into_iter().map(move |(_, znode)| (worker, znode))
+            let jobs = self.all_children(&self.layout.assignments(worker)).unwrap_or_default();
+            jobs.into_iter().map(move |(_, znode)| (worker, znode))
         });
         let mut running = HashMap::<_, LimitUsage>::new();
         for (worker, znode) in assignments.take(MAX_ASSIGNMENTS_READ) {
-            let record = znode.and_then(|znode| decode::<TaskHead>(&znode.data).ok());
+            let record = znode.and_then(|znode| decode::<JobHead>(&znode.data).ok());
             let Some((head, _)) = record else { continue };
             for key in head.limit_keys().into_iter().flatten() {
                 running.entry(key).or_default().add_running(worker, head.mark().is_some());

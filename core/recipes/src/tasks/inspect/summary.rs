@@ -7,7 +7,7 @@ use super::excerpt::label;
 use super::{Inspector, child_count};
 use crate::lock::naming::ELECTION;
 
-/// The number of tasks in each state, the number of workers, and the leading master.
+/// The number of jobs in each state, the number of workers, and the leading master.
 #[derive(Debug, Serialize)]
 pub struct QueueSummary {
     path: String,
@@ -32,7 +32,7 @@ pub struct QueueTotals {
     /// The stat of the newest znode that [`Inspector::open`] requires. Its creation made the root a
     /// queue.
     pub created: Stat,
-    /// The number of waiting tasks.
+    /// The number of waiting jobs.
     pub waiting: u32,
     results: Stat,
     dead: Stat,
@@ -92,7 +92,7 @@ pub(super) struct MasterElection {
 }
 
 impl Inspector<'_> {
-    /// Counts the tasks and workers without reading any task.
+    /// Counts the jobs and workers without reading any job.
     ///
     /// # Errors
     /// Returns `NO_AUTH` if the user may not read a parent znode.
@@ -104,7 +104,7 @@ impl Inspector<'_> {
         Ok(QueueSummary {
             path: layout.root().to_owned(),
             is_paused: self.has_marker(&layout.paused()),
-            waiting: count(layout.tasks())?,
+            waiting: count(layout.jobs())?,
             assigned: assignments.iter().map(|(_, parent)| child_count(parent.as_ref())).sum(),
             done: count(layout.results())?,
             dead: count(layout.dead())?,
@@ -122,11 +122,11 @@ impl Inspector<'_> {
         let stat = |path: String| {
             Ok::<_, Error>(self.tree.get(&path)?.map(|znode| znode.stat).unwrap_or_default())
         };
-        let tasks = stat(self.layout.tasks())?;
+        let jobs = stat(self.layout.jobs())?;
         let restore_zxid = self.tree.restore_zxid();
         Ok(QueueTotals {
             created: self.created,
-            waiting: u32::try_from(tasks.num_children).unwrap_or(0),
+            waiting: u32::try_from(jobs.num_children).unwrap_or(0),
             results: stat(self.layout.results())?,
             dead: stat(self.layout.dead())?,
             restore_zxids: [restore_zxid, self.tree.restore_zxid()],

@@ -12,10 +12,10 @@ use crate::tasks::record::{Cause, DeadHead};
 /// A pass over the schedules and the dead letters. Its size does not depend on their number.
 #[derive(Clone, Debug, Default)]
 pub struct QueueSurvey {
-    /// The earliest due time of any schedule for which no task has been submitted, in milliseconds
+    /// The earliest due time of any schedule for which no job has been submitted, in milliseconds
     /// since the Unix epoch.
     pub next_schedule_ms: Option<i64>,
-    /// The time of the newest dead letter of a task that has failed by itself.
+    /// The time of the newest dead letter of a job that has failed by itself.
     pub last_failure_ms: Option<i64>,
     schedules: Cursor,
     dead: Cursor,
@@ -30,7 +30,7 @@ struct Cursor {
     is_complete: bool,
 }
 
-/// Returns `false` for the dead letter of a task that was cancelled, or that failed because of an
+/// Returns `false` for the dead letter of a job that was cancelled, or that failed because of an
 /// input. That input has its own dead letter, and may have been cancelled too.
 fn is_own_failure(data: &Bytes) -> bool {
     !decode::<DeadHead>(data)
@@ -76,7 +76,7 @@ impl Inspector<'_> {
         Ok(schedules.is_complete && dead.is_complete)
     }
 
-    /// Passes further children of `path` to `read`, in descending order. The newest tasks thus come
+    /// Passes further children of `path` to `read`, in descending order. The newest jobs thus come
     /// first, and few of the others need to be decoded.
     fn visit(
         &self,

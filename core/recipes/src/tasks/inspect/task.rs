@@ -1,4 +1,4 @@
-//! Finds a task and describes it, in whichever state it is.
+//! Finds a job and describes it, in whichever state it is.
 
 pub(super) mod related;
 
@@ -12,22 +12,22 @@ use super::excerpt::{Excerpt, FULL, label, labels, shorten};
 use super::state::{WaitContext, WaitView};
 use crate::base::payload::decode;
 use crate::tasks::model::state::JobState;
-use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::task::{FoundJob, Place};
 use crate::tasks::record::metadata::{MAX_METADATA, Metadata};
-use crate::tasks::record::{Cause, ProgressHead, TaskId, UNLIMITED_ATTEMPTS};
+use crate::tasks::record::{Cause, JobId, ProgressHead, UNLIMITED_ATTEMPTS};
 
-/// How often the locations of a task are searched while the queue keeps changing.
+/// How often the locations of a job are searched while the queue keeps changing.
 const MAX_SEARCHES: usize = 100;
 
-/// A task in a list. Times are in milliseconds since the Unix epoch, or 0 if unknown.
+/// A job in a list. Times are in milliseconds since the Unix epoch, or 0 if unknown.
 #[derive(Debug, Serialize)]
-pub(super) struct TaskRow {
+pub(super) struct JobRow {
     id: String,
     /// The kind of record.
     state: &'static str,
     job_state: JobState,
     #[serde(rename = "function")]
-    function: String,
+    task: String,
     key: String,
     attempt: u32,
     max_attempts: Option<u32>,
@@ -39,7 +39,7 @@ pub(super) struct TaskRow {
     started_ms: i64,
     ended_ms: Option<i64>,
     wait: Option<WaitView>,
-    /// The failure of a dead letter, or of the previous attempt of an unfinished task.
+    /// The failure of a dead letter, or of the previous attempt of an unfinished job.
     failure: Option<FailureView>,
     payload: Option<Excerpt>,
     result: Option<Excerpt>,
@@ -53,11 +53,11 @@ struct FailureView {
     reason: String,
 }
 
-/// Everything that is stored about a task.
+/// Everything that is stored about a job.
 #[derive(Debug, Serialize)]
-pub struct TaskDetails {
+pub struct JobDetails {
     #[serde(flatten)]
-    row: TaskRow,
+    row: JobRow,
     path: String,
     trace: String,
     failed_on: Vec<String>,
@@ -82,14 +82,14 @@ fn shown_metadata(metadata: &Metadata) -> Metadata {
 }
 
 impl Inspector<'_> {
-    /// Describes one task.
+    /// Describes one job.
     ///
     /// # Errors
-    /// Returns `NO_NODE` if the task does not exist, and `NO_AUTH` if the user may not read it.
-    pub fn task(&self, task: &TaskId) -> Result<TaskDetails, Error> {
-        let found = self.locate(task)?;
+    /// Returns `NO_NODE` if the job does not exist, and `NO_AUTH` if the user may not read it.
+    pub fn job(&self, job: &JobId) -> Result<JobDetails, Error> {
+        let found = self.locate(job)?;
         let head = &found.head;
-        Ok(TaskDetails {
+        Ok(JobDetails {
             row: self.row(&found, &self.wait_context(found.place)?, FULL),
             path: found.path(&self.layout),
             trace: head
@@ -109,21 +109,16 @@ impl Inspector<'_> {
         })
     }
 
-    /// Describes a task with at most `max_bytes` of each piece of users' data.
-    pub(super) fn row(
-        &self,
-        found: &FoundTask,
-        context: &WaitContext,
-        max_bytes: usize,
-    ) -> TaskRow {
+    /// Describes a job with at most `max_bytes` of each piece of users' data.
+    pub(super) fn row(&self, found: &FoundJob, context: &WaitContext, max_bytes: usize) -> JobRow {
         let head = &found.head;
         let excerpt = |data: &Bytes| Excerpt::new(data, max_bytes);
         let progress = self.progress(found);
-        TaskRow {
+        JobRow {
             id: found.id.to_string(),
             state: found.state().as_str(),
             job_state: self.standing(found).state(),
-            function: label(found.function()),
+            task: label(found.task()),
             key: label(&head.options.key),
             attempt: head.attempt,
             max_attempts: head.options.max_attempts.filter(|max| *max != UNLIMITED_ATTEMPTS),
@@ -147,8 +142,8 @@ impl Inspector<'_> {
     }
 
     /// Returns the latest progress report of the current attempt, if the user may read it.
-    fn progress(&self, found: &FoundTask) -> Option<(ProgressHead, Bytes)> {
-        if found.place != TaskState::Assigned {
+    fn progress(&self, found: &FoundJob) -> Option<(ProgressHead, Bytes)> {
+        if found.place != Place::Assigned {
             return None;
         }
         let znode = self.tree.get(&self.layout.progress_of(&found.id)).ok()??;
@@ -156,35 +151,35 @@ impl Inspector<'_> {
         report.filter(|(report, _)| report.attempt == found.head.attempt)
     }
 
-    pub(super) fn locate(&self, task: &TaskId) -> Result<FoundTask, Error> {
+    pub(super) fn locate(&self, job: &JobId) -> Result<FoundJob, Error> {
         let layout = &self.layout;
-        // A task only moves backwards by entering `tasks`, which changes this zxid.
-        let last_change = || self.tree.get(&layout.tasks()).ok()?.map(|znode| znode.stat.pzxid);
+        // A job only moves backwards by entering `tasks`, which changes this zxid.
+        let last_change = || self.tree.get(&layout.jobs()).ok()?.map(|znode| znode.stat.pzxid);
         for _ in 0..MAX_SEARCHES {
             let before = last_change();
             let workers = self.all_children(&layout.assign())?.into_iter();
             let assignments = workers
-                .map(|(worker, _)| (TaskState::Assigned, layout.assignment(&worker, task), worker));
-            // The locations are visited in the order in which a task moves through them.
-            let locations = [(TaskState::Waiting, layout.task(task), String::new())]
+                .map(|(worker, _)| (Place::Assigned, layout.assignment(&worker, job), worker));
+            // The locations are visited in the order in which a job moves through them.
+            let locations = [(Place::Waiting, layout.job(job), String::new())]
                 .into_iter()
                 .chain(assignments)
-                .chain([(TaskState::Done, layout.result(task), String::new())])
-                .chain([(TaskState::Dead, layout.dead_letter(task), String::new())]);
+                .chain([(Place::Done, layout.result(job), String::new())])
+                .chain([(Place::Dead, layout.dead_letter(job), String::new())]);
             for (state, path, worker) in locations {
                 if let Some(znode) = self.tree.get(&path)? {
-                    return Ok(FoundTask::new(task.clone(), state, worker, znode.data, znode.stat));
+                    return Ok(FoundJob::new(job.clone(), state, worker, znode.data, znode.stat));
                 }
             }
             if last_change() == before {
                 let message = format!(
-                    "job {task} does not exist; it was never submitted, was retried under a new \
+                    "job {job} does not exist; it was never submitted, was retried under a new \
                      ID, or has been deleted"
                 );
                 return Err(Error::new(ErrorCode::NoNode, message));
             }
         }
-        let message = format!("cannot find job {task}, because the queue keeps changing");
+        let message = format!("cannot find job {job}, because the queue keeps changing");
         Err(Error::new(ErrorCode::ConnectionLoss, message))
     }
 }

@@ -5,19 +5,19 @@ use serde::Serialize;
 
 use super::excerpt::labels;
 use super::{Inspector, child_count};
-use crate::tasks::record::needs::split_functions;
+use crate::tasks::record::needs::split_tasks;
 use crate::tasks::record::worker_head;
 
 /// A registered worker.
 #[derive(Debug, Serialize)]
 pub struct WorkerView {
     id: String,
-    /// The number of tasks that a master may assign. It is 0 if the worker is paused or draining,
-    /// or claims its own tasks.
+    /// The number of jobs that a master may assign. It is 0 if the worker is paused or draining,
+    /// or claims its own jobs.
     capacity: u32,
     assigned: u64,
     #[serde(rename = "functions")]
-    functions: Vec<String>,
+    tasks: Vec<String>,
     abilities: Vec<String>,
     is_paused: bool,
     since_ms: i64,
@@ -37,11 +37,11 @@ impl Inspector<'_> {
         let (children, next) = self.page_of(&self.layout.workers(), after, limit)?;
         let views = children.into_iter().map(|(id, znode)| {
             let head = worker_head(&znode.data).unwrap_or_default();
-            let (functions, abilities) = split_functions(&head.abilities);
+            let (tasks, abilities) = split_tasks(&head.abilities);
             WorkerView {
                 capacity: head.capacity,
                 assigned: self.assigned_to(&id),
-                functions: labels(functions),
+                tasks: labels(tasks),
                 abilities: labels(abilities),
                 is_paused: self.is_worker_paused(&id),
                 since_ms: znode.stat.ctime,

@@ -10,13 +10,13 @@ use super::Inspector;
 use super::excerpt::{PREVIEW, label};
 use super::overview::JobsByState;
 use super::scan::{JobRecord, RecordCursor, STEP};
-use super::task::TaskRow;
-use super::task::related::RelatedTask;
+use super::task::JobRow;
+use super::task::related::RelatedJob;
 use crate::base::payload::split;
 use crate::tasks::model::state::JobState;
-use crate::tasks::model::task::{FoundTask, PLACES, TaskState};
+use crate::tasks::model::task::{FoundJob, PLACES, Place};
 use crate::tasks::model::workflow::Workflow;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::links::Links;
 
@@ -42,14 +42,14 @@ const URGENCY: [JobState; 7] = [
 /// The page of a workflow.
 #[derive(Debug, Serialize)]
 pub struct WorkflowView {
-    root: TaskRow,
+    root: JobRow,
     counts: JobsByState,
     /// The jobs by task. Inputs come before their dependents.
     steps: Vec<StepView>,
     /// The number of tasks, which can exceed the number of steps that are shown.
     step_count: usize,
     /// The job whose failure or cancellation has led to the others.
-    first_failure: Option<TaskRow>,
+    first_failure: Option<JobRow>,
     /// The number of inputs that have been deleted or that the user may not read.
     unavailable: usize,
     /// Whether all jobs have been read.
@@ -61,7 +61,7 @@ struct StepView {
     task: String,
     counts: JobsByState,
     /// The jobs that need attention most.
-    jobs: Vec<TaskRow>,
+    jobs: Vec<JobRow>,
 }
 
 /// The fields that are kept of each job while a workflow is read.
@@ -131,9 +131,9 @@ impl Inspector<'_> {
     ///
     /// # Errors
     /// Returns `NO_NODE` if the job does not exist, and `NO_AUTH` if the user may not read it.
-    pub fn workflow(&self, root: &TaskId) -> Result<WorkflowView, Error> {
+    pub fn workflow(&self, root: &JobId) -> Result<WorkflowView, Error> {
         let found = self.locate(root)?;
-        let context = self.wait_context(TaskState::Waiting)?;
+        let context = self.wait_context(Place::Waiting)?;
         let row = |id: &CompactId| Some(self.row(&self.member(*id)?, &context, PREVIEW));
 
         let members = self.members(root);
@@ -162,7 +162,7 @@ impl Inspector<'_> {
     }
 
     /// Returns the jobs of the workflow of `root` that are in one of `states`.
-    pub fn workflow_jobs(&self, root: &TaskId, states: &[JobState]) -> Vec<TaskId> {
+    pub fn workflow_jobs(&self, root: &JobId, states: &[JobState]) -> Vec<JobId> {
         let members = self.members(root).by_id.into_iter();
         members
             .filter(|(_, member)| states.contains(&member.state))
@@ -170,7 +170,7 @@ impl Inspector<'_> {
             .collect()
     }
 
-    fn members(&self, root: &TaskId) -> WorkflowJobs {
+    fn members(&self, root: &JobId) -> WorkflowJobs {
         let mut members = WorkflowJobs::default();
         let Some(mut workflow) = CompactId::of(root).map(Workflow::new) else { return members };
         for depth in 0.. {
@@ -188,10 +188,10 @@ impl Inspector<'_> {
                     continue;
                 };
 
-                let task = label(job.function());
+                let task = label(job.task());
                 let state = self.standing(&job).state();
                 workflow.add(&job, state);
-                let FoundTask { ended_ms, failed_input, .. } = job;
+                let FoundJob { ended_ms, failed_input, .. } = job;
                 members
                     .by_id
                     .insert(id, WorkflowJob { task, state, depth, ended_ms, failed_input });
@@ -201,12 +201,12 @@ impl Inspector<'_> {
     }
 
     /// Reads a job. Most are not assigned, and are found without listing the workers.
-    fn member(&self, id: CompactId) -> Option<FoundTask> {
+    fn member(&self, id: CompactId) -> Option<FoundJob> {
         let id = id.expand();
-        for place in [TaskState::Waiting, TaskState::Done, TaskState::Dead] {
-            let path = FoundTask::path_of(&self.layout, &id, place, "");
+        for place in [Place::Waiting, Place::Done, Place::Dead] {
+            let path = FoundJob::path_of(&self.layout, &id, place, "");
             if let Some(znode) = self.tree.get(&path).ok()? {
-                return Some(FoundTask::new(id, place, String::new(), znode.data, znode.stat));
+                return Some(FoundJob::new(id, place, String::new(), znode.data, znode.stat));
             }
         }
         self.locate(&id).ok()
@@ -217,7 +217,7 @@ impl Inspector<'_> {
     ///
     /// # Errors
     /// Returns `NO_NODE` if the job does not exist, and `NO_AUTH` if the user may not read it.
-    pub fn workflows_of(&self, job: &TaskId) -> Result<Vec<RelatedTask>, Error> {
+    pub fn workflows_of(&self, job: &JobId) -> Result<Vec<RelatedJob>, Error> {
         let found = self.locate(job)?;
         let edges = self.edges_around(job)?;
         let mut roots = BTreeSet::new();
@@ -243,7 +243,7 @@ impl Inspector<'_> {
 
     /// Returns the dependents of each input, as far as the jobs near `job` name them. No index
     /// lists them. An older job depends on a newer one if it has returned that job's output.
-    fn edges_around(&self, job: &TaskId) -> Result<BTreeMap<CompactId, Vec<CompactId>>, Error> {
+    fn edges_around(&self, job: &JobId) -> Result<BTreeMap<CompactId, Vec<CompactId>>, Error> {
         let mut edges = BTreeMap::<_, Vec<_>>::new();
         for is_descending in [false, true] {
             let scan = RecordCursor::new(self, PLACES, Some(job.as_str()), is_descending);
@@ -266,7 +266,7 @@ impl Inspector<'_> {
 /// Returns `false` for most records without inputs, at less cost than decoding them.
 fn may_have_inputs(record: &JobRecord) -> bool {
     match record.place {
-        TaskState::Done => {
+        Place::Done => {
             split(&record.znode.data).is_ok_and(|(header, _)| header.contains("\"inputs\""))
         }
         _ => Links::may_be_in(&record.znode.data),

@@ -92,7 +92,7 @@ impl Layout {
         is_ready.then(|| Creator::new(self.acl.inherited.clone()))
     }
 
-    /// Returns the layout for the outcome of a task that a worker already holds. If the client can
+    /// Returns the layout for the outcome of a job that a worker already holds. If the client can
     /// no longer copy the queue's ACL, that outcome gets the last one that it could.
     pub(crate) fn for_outcome(&self) -> Layout {
         Layout { is_for_outcome: true, ..self.clone() }
@@ -253,13 +253,13 @@ impl Layout {
         // Until the queue is known to exist, the root's ACL is read in the same round trip.
         let may_be_new = matches!(self.state().checked, None | Some((Found::Missing, _)));
         let of_root = OptionFuture::from(may_be_new.then(|| read(client, self.root())));
-        let (of_tasks, of_root) = join(read(client, &self.tasks()), of_root).await;
-        Ok(match of_tasks? {
+        let (of_jobs, of_root) = join(read(client, &self.jobs()), of_root).await;
+        Ok(match of_jobs? {
             Found::Missing => match of_root {
                 Some(found) => (self.root().to_owned(), found?),
                 None => (self.root().to_owned(), read(client, self.root()).await?),
             },
-            found => (self.tasks(), found),
+            found => (self.jobs(), found),
         })
     }
 

@@ -2,7 +2,7 @@
 //!
 //! Every function that builds or sends a create takes a [`Creator`], and a caller gets one from its
 //! [`Layout`](super::Layout) only once the queue's ACL has been read. The client's own create calls
-//! are denied throughout `tasks`, by the list in `.clippy.toml`.
+//! are denied throughout `jobs`, by the list in `.clippy.toml`.
 
 #![allow(clippy::disallowed_methods, reason = "this module gives each create the queue's ACL")]
 
@@ -16,7 +16,7 @@ use crate::base::owned_znode::OwnedZnode;
 use crate::base::payload::encode;
 use crate::base::registration::Registration;
 use crate::base::znode::{create_at_version_ops, create_missing_path, create_path, ensure_znodes};
-use crate::tasks::record::{TaskHead, WorkerHead, assignment_version, waiting_version};
+use crate::tasks::record::{JobHead, WorkerHead, assignment_version, waiting_version};
 
 /// Creates znodes with the ACL of their queue.
 ///
@@ -63,13 +63,13 @@ impl Creator {
         create_at_version_ops(path, CreateMode::Persistent, self.acl(), data, version)
     }
 
-    /// Returns the operation that submits a task. The server appends the next number to `path`.
-    pub(crate) fn new_task_op(&self, path: String, head: &TaskHead, payload: &[u8]) -> MultiOp {
+    /// Returns the operation that submits a job. The server appends the next number to `path`.
+    pub(crate) fn new_job_op(&self, path: String, head: &JobHead, payload: &[u8]) -> MultiOp {
         self.op(path, encode(head, payload), CreateMode::PersistentSequential)
     }
 
-    /// Returns the operations that create the waiting znode of a task that already has its ID.
-    pub(crate) fn task_ops(&self, path: String, head: &TaskHead, payload: &[u8]) -> Vec<MultiOp> {
+    /// Returns the operations that create the waiting znode of a job that already has its ID.
+    pub(crate) fn job_ops(&self, path: String, head: &JobHead, payload: &[u8]) -> Vec<MultiOp> {
         self.versioned_ops(
             path,
             encode(head, payload),
@@ -80,7 +80,7 @@ impl Creator {
     pub(crate) fn assignment_ops(
         &self,
         path: String,
-        head: &TaskHead,
+        head: &JobHead,
         payload: &[u8],
     ) -> Vec<MultiOp> {
         self.versioned_ops(

@@ -1,4 +1,4 @@
-//! Lists the tasks under one parent znode in pages.
+//! Lists the jobs under one parent znode in pages.
 //!
 //! A queue can keep millions of records. Listing them in one request would hold up the server's
 //! other clients, and would take the memory of all names. A server that cannot list in pages
@@ -10,15 +10,15 @@ use pinfold_client::{Client, Error, Stat};
 
 use crate::base::retry::Backoff;
 use crate::base::znode::none_if_missing;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
 
-/// The page length for a caller that needs every task.
+/// The page length for a caller that needs every job.
 pub(crate) const FULL_PAGE: u16 = 4_096;
 
-/// A cursor over the tasks under a parent znode, in the order of their IDs.
+/// A cursor over the jobs under a parent znode, in the order of their IDs.
 ///
-/// The pages are not a snapshot. A task that exists throughout the listing appears exactly once.
+/// The pages are not a snapshot. A job that exists throughout the listing appears exactly once.
 #[derive(Debug)]
 pub(crate) struct Listing {
     parent: String,
@@ -26,14 +26,14 @@ pub(crate) struct Listing {
     page_len: u16,
     /// The last name that the server has returned, or the name after which the listing starts.
     bound: String,
-    /// The tasks that the server has returned and the caller has not taken yet.
+    /// The jobs that the server has returned and the caller has not taken yet.
     received: VecDeque<CompactId>,
     has_reached_end: bool,
     stat: Stat,
 }
 
 impl Listing {
-    /// Starts at the task with the lowest number.
+    /// Starts at the job with the lowest number.
     pub(crate) fn ascending(parent: String, page_len: u16) -> Listing {
         Listing {
             parent,
@@ -46,25 +46,25 @@ impl Listing {
         }
     }
 
-    /// Starts at the task with the highest number.
+    /// Starts at the job with the highest number.
     pub(crate) fn descending(parent: String, page_len: u16) -> Listing {
         Listing { is_descending: true, ..Listing::ascending(parent, page_len) }
     }
 
-    /// Lets an ascending listing skip the tasks whose number is below `floor`.
+    /// Lets an ascending listing skip the jobs whose number is below `floor`.
     pub(crate) fn starting_at(self, floor: u64) -> Listing {
         let bound = floor.checked_sub(1).map(|last| format!("t-{last:010}")).unwrap_or_default();
         Listing { bound, ..self }
     }
 
-    /// Lets a descending listing skip the tasks whose number is `end` or higher.
+    /// Lets a descending listing skip the jobs whose number is `end` or higher.
     pub(crate) fn ending_before(self, end: u64) -> Listing {
-        self.after((end < u64::MAX).then(|| TaskId::from_sequence(end)).as_ref())
+        self.after((end < u64::MAX).then(|| JobId::from_sequence(end)).as_ref())
     }
 
-    /// Lets a listing in either direction start after `task`, if there is one.
-    pub(crate) fn after(self, task: Option<&TaskId>) -> Listing {
-        Listing { bound: task.map(TaskId::to_string).unwrap_or_default(), ..self }
+    /// Lets a listing in either direction start after `job`, if there is one.
+    pub(crate) fn after(self, job: Option<&JobId>) -> Listing {
+        Listing { bound: job.map(JobId::to_string).unwrap_or_default(), ..self }
     }
 
     /// Returns the parent's stat from the latest reply. It is all zeros if the parent is missing.
@@ -72,13 +72,13 @@ impl Listing {
         &self.stat
     }
 
-    /// Returns `true` if `task` would not be listed if it were created now.
-    pub(crate) fn has_passed(&self, task: &str) -> bool {
+    /// Returns `true` if `job` would not be listed if it were created now.
+    pub(crate) fn has_passed(&self, job: &str) -> bool {
         let bound = self.bound.as_str();
-        !bound.is_empty() && if self.is_descending { task >= bound } else { task <= bound }
+        !bound.is_empty() && if self.is_descending { job >= bound } else { job <= bound }
     }
 
-    /// Returns `true` if the caller has taken every task.
+    /// Returns `true` if the caller has taken every job.
     pub(crate) fn is_finished(&self) -> bool {
         self.has_reached_end && self.received.is_empty()
     }
@@ -88,7 +88,7 @@ impl Listing {
         !self.has_reached_end && self.received.is_empty()
     }
 
-    /// Lets a finished listing continue with the tasks that have been created beyond its end.
+    /// Lets a finished listing continue with the jobs that have been created beyond its end.
     pub(crate) fn resume(&mut self) {
         if self.is_finished() {
             self.has_reached_end = false;
@@ -96,7 +96,7 @@ impl Listing {
         }
     }
 
-    /// Returns the next tasks, or `None` at the end. A missing parent has no tasks.
+    /// Returns the next jobs, or `None` at the end. A missing parent has no jobs.
     ///
     /// The call can be repeated after an error.
     pub(crate) async fn next(&mut self, client: &Client) -> Result<Option<Vec<CompactId>>, Error> {
@@ -113,8 +113,8 @@ impl Listing {
         Ok((len > 0).then(|| self.received.drain(..len).collect()))
     }
 
-    /// Returns the next tasks like [`Listing::next`], and retries after a disconnect.
-    pub(crate) async fn next_ids(&mut self, client: &Client) -> Result<Option<Vec<TaskId>>, Error> {
+    /// Returns the next jobs like [`Listing::next`], and retries after a disconnect.
+    pub(crate) async fn next_ids(&mut self, client: &Client) -> Result<Option<Vec<JobId>>, Error> {
         let mut backoff = Backoff::new();
         loop {
             match self.next(client).await {
@@ -126,13 +126,13 @@ impl Listing {
         }
     }
 
-    /// Returns all remaining tasks, and retries after a disconnect.
-    pub(crate) async fn collect(mut self, client: &Client) -> Result<Vec<TaskId>, Error> {
-        let mut tasks = Vec::new();
+    /// Returns all remaining jobs, and retries after a disconnect.
+    pub(crate) async fn collect(mut self, client: &Client) -> Result<Vec<JobId>, Error> {
+        let mut jobs = Vec::new();
         while let Some(page) = self.next_ids(client).await? {
-            tasks.extend(page);
+            jobs.extend(page);
         }
-        Ok(tasks)
+        Ok(jobs)
     }
 
     fn receive(&mut self, mut names: Vec<String>, stat: Stat) {
@@ -140,13 +140,13 @@ impl Listing {
         self.has_reached_end = is_complete || names.len() < self.page_len.into();
         self.stat = stat;
         names.retain(|name| !self.has_passed(name));
-        let mut tasks: Vec<_> = names.iter().filter_map(|name| CompactId::parse(name)).collect();
-        tasks.sort_unstable();
+        let mut jobs: Vec<_> = names.iter().filter_map(|name| CompactId::parse(name)).collect();
+        jobs.sort_unstable();
         if self.is_descending {
-            tasks.reverse();
+            jobs.reverse();
         }
-        self.received = tasks.into();
-        // An unrelated znode at the end must not hide the tasks that are created before it later.
+        self.received = jobs.into();
+        // An unrelated znode at the end must not hide the jobs that are created before it later.
         names.retain(|name| !self.has_reached_end || CompactId::parse(name).is_some());
         let names = names.into_iter();
         if let Some(last) = if self.is_descending { names.min() } else { names.max() } {
@@ -165,7 +165,7 @@ mod tests {
         names.push("unrelated".to_owned());
         let stat = Stat { num_children: names.len() as i32, ..Stat::default() };
         listing.receive(names, stat);
-        let listed = listing.received.drain(..).map(|task| task.expand().sequence()).collect();
+        let listed = listing.received.drain(..).map(|job| job.expand().sequence()).collect();
         assert!(listing.is_finished());
         listed
     }

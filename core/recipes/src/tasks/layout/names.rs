@@ -2,7 +2,7 @@
 
 pub(super) const MASTER: &str = "master";
 pub(super) const WORKERS: &str = "workers";
-pub(super) const TASKS: &str = "tasks";
+pub(super) const JOBS: &str = "tasks";
 pub(super) const ASSIGN: &str = "assign";
 pub(super) const RESULTS: &str = "results";
 pub(super) const DEAD: &str = "dead";
@@ -14,7 +14,7 @@ pub(super) const OUTBOX: &str = "outbox";
 pub(super) const SCHEDULES: &str = "schedules";
 pub(super) const LIMITS: &str = "limits";
 pub(super) const PAUSED: &str = "paused";
-pub(super) const FUNCTIONS: &str = "functions";
+pub(super) const CONTROLS: &str = "functions";
 pub(super) const ALIASES: &str = "aliases";
 pub(super) const RETENTION: &str = "retention";
 pub(super) const VERSIONS: &str = "versions";
@@ -25,10 +25,10 @@ const SCOUT: &str = "scout";
 const STANDBY: &str = "standby";
 
 /// The children by which a queue is recognized, because every queue has them.
-pub(crate) const QUEUE_MARKS: [&str; 4] = [ASSIGN, TASKS, MASTER, WORKERS];
+pub(crate) const QUEUE_MARKS: [&str; 4] = [ASSIGN, JOBS, MASTER, WORKERS];
 
 /// The other children that can have children of their own.
 pub(crate) const OTHER_PARENTS: [&str; 14] = [
-    DEAD, FUNCTIONS, KEYS, LIMITS, OUTBOX, PROGRESS, RECEIPTS, RESTING, RESULTS, SCHEDULES, SCOUT,
+    DEAD, CONTROLS, KEYS, LIMITS, OUTBOX, PROGRESS, RECEIPTS, RESTING, RESULTS, SCHEDULES, SCOUT,
     STANDBY, SUBMITTERS, VERSIONS,
 ];

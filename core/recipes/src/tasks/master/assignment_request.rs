@@ -1,6 +1,6 @@
 //! Tracks the master's questions to the application.
 //!
-//! A master that has no strategy asks the application which worker should receive each task. This
+//! A master that has no strategy asks the application which worker should receive each job. This
 //! module performs no I/O.
 
 use std::collections::BTreeMap;
@@ -8,19 +8,19 @@ use std::sync::Arc;
 
 use crate::tasks::master::backlog::Ready;
 use crate::tasks::master::strategy::WorkerLoad;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
-/// A request to choose the worker for a task. Answer it with [`crate::Master::assign`].
+/// A request to choose the worker for a job. Answer it with [`crate::Master::assign`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// The ID of the task.
-    pub task: TaskId,
-    /// The priority of the task, where higher values are more urgent. The task is already next in
+    /// The ID of the job.
+    pub job: JobId,
+    /// The priority of the job, where higher values are more urgent. The job is already next in
     /// line.
     pub priority: i32,
     /// The number of the upcoming attempt, starting at 1.
     pub attempt: u32,
-    /// The abilities that the task requires, in sorted order.
+    /// The abilities that the job requires, in sorted order.
     pub needs: Vec<String>,
     /// The size of the payload, in bytes.
     pub size: usize,
@@ -28,15 +28,15 @@ pub struct Question {
     pub workers: Arc<[FreeWorker]>,
 }
 
-/// A worker that has spare capacity and all the abilities that a task requires.
+/// A worker that has spare capacity and all the abilities that a job requires.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FreeWorker {
     /// The ID of the worker.
     pub worker: String,
-    /// The number of tasks assigned to the worker, including assignments in flight.
+    /// The number of jobs assigned to the worker, including assignments in flight.
     pub load: u32,
-    /// The maximum number of tasks that the worker runs at once. For a worker that is full and
-    /// prefetches short tasks, this includes the prefetched ones. Always greater than `load`.
+    /// The maximum number of jobs that the worker runs at once. For a worker that is full and
+    /// prefetches short jobs, this includes the prefetched ones. Always greater than `load`.
     pub capacity: u32,
     /// The abilities that the worker advertises.
     pub abilities: Vec<String>,
@@ -65,7 +65,7 @@ enum Decision {
 
 #[derive(Debug)]
 struct OpenQuestion {
-    /// The task's generation in the backlog. A requeued task has a new generation and needs a new
+    /// The job's generation in the backlog. A requeued job has a new generation and needs a new
     /// question.
     generation: u64,
     workers: Arc<[FreeWorker]>,
@@ -80,53 +80,53 @@ impl OpenQuestion {
     }
 }
 
-/// The result of looking up the application's choice of worker for a task.
+/// The result of looking up the application's choice of worker for a job.
 pub(crate) enum Choice {
     Worker(String),
     /// The master must send this question to the application.
     Ask(Question),
-    /// The application has not answered yet, or has declined to assign the task for now.
+    /// The application has not answered yet, or has declined to assign the job for now.
     Pending,
 }
 
-/// The questions that the master has asked the application. Only questions about waiting tasks are
+/// The questions that the master has asked the application. Only questions about waiting jobs are
 /// kept.
 #[derive(Debug, Default)]
 pub(crate) struct AssignmentRequests {
-    asked: BTreeMap<TaskId, OpenQuestion>,
+    asked: BTreeMap<JobId, OpenQuestion>,
 }
 
 impl AssignmentRequests {
-    /// Keeps only the questions about tasks for which `is_waiting` returns `true`.
-    pub(crate) fn retain(&mut self, is_waiting: impl Fn(&TaskId, u64) -> bool) {
-        self.asked.retain(|task, asked| is_waiting(task, asked.generation));
+    /// Keeps only the questions about jobs for which `is_waiting` returns `true`.
+    pub(crate) fn retain(&mut self, is_waiting: impl Fn(&JobId, u64) -> bool) {
+        self.asked.retain(|job, asked| is_waiting(job, asked.generation));
     }
 
     /// Records the application's answer. An answer to an obsolete question is ignored.
-    pub(crate) fn answer(&mut self, task: &TaskId, worker: Option<String>) {
-        let Some(asked) = self.asked.get_mut(task) else { return };
-        // If the application chose an ineligible worker, treat the task as declined. If we asked
+    pub(crate) fn answer(&mut self, job: &JobId, worker: Option<String>) {
+        let Some(asked) = self.asked.get_mut(job) else { return };
+        // If the application chose an ineligible worker, treat the job as declined. If we asked
         // again, the application would repeat the same answer forever.
         let known = worker.filter(|worker| {
             let known = asked.workers.iter().any(|candidate| candidate.worker == *worker);
             if !known {
-                tracing::warn!(%task, worker, "chosen worker is not eligible; the task waits");
+                tracing::warn!(task = %job, worker, "chosen worker is not eligible; the task waits");
             }
             known
         });
         asked.answer = known.map_or(Decision::Declined, Decision::Worker);
     }
 
-    /// Returns `true` if the application has declined to assign the task for now.
-    pub(crate) fn is_declined(&self, task: &TaskId) -> bool {
-        self.asked.get(task).is_some_and(|asked| matches!(asked.answer, Decision::Declined))
+    /// Returns `true` if the application has declined to assign the job for now.
+    pub(crate) fn is_declined(&self, job: &JobId) -> bool {
+        self.asked.get(job).is_some_and(|asked| matches!(asked.answer, Decision::Declined))
     }
 
-    /// Returns the worker that the application chose for a task. Returns a new question instead if
+    /// Returns the worker that the application chose for a job. Returns a new question instead if
     /// we have no usable answer and are not already waiting for one.
     pub(crate) fn choose(&mut self, ready: &Ready, free: &[WorkerLoad<'_>]) -> Choice {
         let asked =
-            self.asked.remove(&ready.task).filter(|asked| asked.generation == ready.generation);
+            self.asked.remove(&ready.job).filter(|asked| asked.generation == ready.generation);
         let is_open = match asked.as_ref().map(|asked| &asked.answer) {
             // If the chosen worker has since left or reached its capacity, ask again.
             Some(Decision::Worker(worker))
@@ -139,7 +139,7 @@ impl AssignmentRequests {
             Some(Decision::Declined) => asked.as_ref().is_some_and(|asked| asked.matches(free)),
         };
         if is_open && let Some(asked) = asked {
-            self.asked.insert(ready.task.clone(), asked);
+            self.asked.insert(ready.job.clone(), asked);
             return Choice::Pending;
         }
 
@@ -149,9 +149,9 @@ impl AssignmentRequests {
             workers: Arc::clone(&workers),
             answer: Decision::Pending,
         };
-        self.asked.insert(ready.task.clone(), asked);
+        self.asked.insert(ready.job.clone(), asked);
         Choice::Ask(Question {
-            task: ready.task.clone(),
+            job: ready.job.clone(),
             priority: ready.head.options.priority,
             attempt: ready.head.attempt,
             needs: ready.head.options.needs.as_slice().to_vec(),
@@ -164,7 +164,7 @@ impl AssignmentRequests {
 /// The application's answer to a question.
 #[derive(Debug)]
 pub(crate) struct Answer {
-    pub(crate) task: TaskId,
-    /// The chosen worker, or `None` if the task must wait.
+    pub(crate) job: JobId,
+    /// The chosen worker, or `None` if the job must wait.
     pub(crate) worker: Option<String>,
 }

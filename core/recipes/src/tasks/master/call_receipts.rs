@@ -1,7 +1,7 @@
-//! Deletes a task's receipts for the leading master, once no attempt of the task can follow.
+//! Deletes a job's receipts for the leading master, once no attempt of the job can follow.
 //!
-//! That is when the task has a result or has been deleted. Until then, retention keeps the results
-//! of the tasks that it has submitted, because its next attempt may pass them on.
+//! That is when the job has a result or has been deleted. Until then, retention keeps the results
+//! of the jobs that it has submitted, because its next attempt may pass them on.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -23,18 +23,18 @@ use crate::tasks::operations::call_receipts::CallReceiptStore;
 use crate::tasks::operations::locate::{Location, locate};
 use crate::tasks::operations::retention::RetentionSweep;
 use crate::tasks::operations::retention::records::Record;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
 
-/// The interval at which the master looks up the tasks that have moved. It sends no request if
+/// The interval at which the master looks up the jobs that have moved. It sends no request if
 /// there are none.
 const INTERVAL: Duration = Duration::from_millis(500);
 /// The delay before the master starts over after an error.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
-/// The maximum number of tasks that are reviewed concurrently.
+/// The maximum number of jobs that are reviewed concurrently.
 const MAX_IN_FLIGHT: usize = 16;
 
-/// Follows the tasks that have receipts during one connection of the leading master.
+/// Follows the jobs that have receipts during one connection of the leading master.
 #[derive(Debug)]
 pub(crate) struct ReceiptKeeper {
     pins: Pins,
@@ -43,26 +43,26 @@ pub(crate) struct ReceiptKeeper {
 
 #[derive(Debug, Default)]
 struct KeeperState {
-    /// The tasks that have receipts.
-    parents: BTreeMap<TaskId, Parent>,
+    /// The jobs that have receipts.
+    parents: BTreeMap<JobId, Parent>,
     /// The parents that may have ended.
-    due: BTreeSet<TaskId>,
+    due: BTreeSet<JobId>,
 }
 
 #[derive(Debug, Default)]
 struct Parent {
-    /// The creation time of each result that retention has kept for this task.
+    /// The creation time of each result that retention has kept for this job.
     kept: BTreeMap<CompactId, i64>,
-    /// Whether the latest search has not found the task, and no event has shown it since.
+    /// Whether the latest search has not found the job, and no event has shown it since.
     is_missing: bool,
 }
 
 impl KeeperState {
-    fn track(&mut self, task: &TaskId) -> &mut Parent {
-        if !self.parents.contains_key(task) {
-            self.due.insert(task.clone());
+    fn track(&mut self, job: &JobId) -> &mut Parent {
+        if !self.parents.contains_key(job) {
+            self.due.insert(job.clone());
         }
-        self.parents.entry(task.clone()).or_default()
+        self.parents.entry(job.clone()).or_default()
     }
 }
 
@@ -75,21 +75,21 @@ impl ReceiptKeeper {
         lock(&self.state)
     }
 
-    /// Notes that `task` has receipts.
-    pub(crate) fn track(&self, task: &TaskId) {
-        self.state().track(task);
+    /// Notes that `job` has receipts.
+    pub(crate) fn track(&self, job: &JobId) {
+        self.state().track(job);
     }
 
     /// Notes a watch event.
     pub(crate) fn on_event(&self, node: &QueueNode, kind: EventKind) {
-        use QueueNode::{Assignment, Dead, Result, Task};
-        let (Task(task) | Assignment(_, task) | Result(task) | Dead(task)) = node else { return };
+        use QueueNode::{Assignment, Dead, Job, Result};
+        let (Job(job) | Assignment(_, job) | Result(job) | Dead(job)) = node else { return };
         let state = &mut *self.state();
         if kind != EventKind::DataChanged
-            && let Some(parent) = state.parents.get_mut(task)
+            && let Some(parent) = state.parents.get_mut(job)
         {
             parent.is_missing = false;
-            state.due.insert(task.clone());
+            state.due.insert(job.clone());
         }
     }
 
@@ -116,7 +116,7 @@ impl ReceiptKeeper {
             let Some(parent) = parent_of(record).filter(|parent| live.contains(parent)) else {
                 return true;
             };
-            state.track(&parent).kept.insert(record.task, record.stat.ctime);
+            state.track(&parent).kept.insert(record.job, record.stat.ctime);
             false
         });
         Ok(())
@@ -127,7 +127,7 @@ impl ReceiptKeeper {
         self.state().parents.values().map(|parent| parent.kept.len()).sum()
     }
 
-    /// Deletes receipts as their tasks end. The future can be dropped at any time.
+    /// Deletes receipts as their jobs end. The future can be dropped at any time.
     ///
     /// It survives every error, because the leader loop notices a lost session or leadership.
     pub(crate) async fn run(&self, sweep: &RetentionSweep) -> Infallible {
@@ -144,39 +144,39 @@ impl ReceiptKeeper {
 
     async fn follow(&self, sweep: &RetentionSweep) -> Result<Infallible, Error> {
         let listing = Listing::ascending(sweep.layout.receipts(), FULL_PAGE);
-        for task in &listing.collect(&sweep.client).await? {
-            self.track(task);
+        for job in &listing.collect(&sweep.client).await? {
+            self.track(job);
         }
         loop {
             sleep(INTERVAL).await;
             let due = std::mem::take(&mut self.state().due);
-            let reviews = stream::iter(due).map(|task| self.review(sweep, task));
+            let reviews = stream::iter(due).map(|job| self.review(sweep, job));
             let reviews = reviews.buffer_unordered(window(&sweep.client, MAX_IN_FLIGHT));
-            // One task whose receipts cannot be deleted must not keep those of the others.
+            // One job whose receipts cannot be deleted must not keep those of the others.
             reviews.fold(Ok(()), |all, one| ready(all.and(one))).await?;
         }
     }
 
-    async fn review(&self, sweep: &RetentionSweep, task: TaskId) -> Result<(), Error> {
+    async fn review(&self, sweep: &RetentionSweep, job: JobId) -> Result<(), Error> {
         let RetentionSweep { client, layout, check, .. } = sweep;
-        match locate(client, layout, &task).await? {
+        match locate(client, layout, &job).await? {
             Some(Location::Done(..)) => {}
-            None if self.confirm_missing(&task) => {}
+            None if self.confirm_missing(&job) => {}
             _ => return Ok(()),
         }
-        CallReceiptStore { client, layout, parent: &task }.delete_all(check.as_ref()).await?;
-        let parent = self.state().parents.remove(&task).unwrap_or_default();
-        self.pins.hand_back(parent.kept.into_iter().map(|(task, created_ms)| (created_ms, task)));
+        CallReceiptStore { client, layout, parent: &job }.delete_all(check.as_ref()).await?;
+        let parent = self.state().parents.remove(&job).unwrap_or_default();
+        self.pins.hand_back(parent.kept.into_iter().map(|(job, created_ms)| (created_ms, job)));
         Ok(())
     }
 
-    /// Returns `true` if the previous search has not found `task` either, and it has not moved
-    /// since. A single search can miss a task that moves.
-    fn confirm_missing(&self, task: &TaskId) -> bool {
+    /// Returns `true` if the previous search has not found `job` either, and it has not moved
+    /// since. A single search can miss a job that moves.
+    fn confirm_missing(&self, job: &JobId) -> bool {
         let state = &mut *self.state();
-        let was_missing = std::mem::replace(&mut state.track(task).is_missing, true);
+        let was_missing = std::mem::replace(&mut state.track(job).is_missing, true);
         if !was_missing {
-            state.due.insert(task.clone());
+            state.due.insert(job.clone());
         }
         was_missing
     }

@@ -1,10 +1,10 @@
 //! The events that a master reports to the application.
 
 use crate::tasks::master::assignment_request::Question;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// An event reported by a [`Master`](crate::Master). Only the leading master reports events about
-/// tasks and workers.
+/// jobs and workers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MasterEvent {
     /// This master has become the leader.
@@ -13,7 +13,7 @@ pub enum MasterEvent {
         /// of every earlier leader.
         token: i64,
     },
-    /// This master has lost leadership and stopped assigning tasks. It rejoins the election
+    /// This master has lost leadership and stopped assigning jobs. It rejoins the election
     /// automatically.
     Deposed {
         /// A description of why leadership was lost.
@@ -29,39 +29,39 @@ pub enum MasterEvent {
         /// The ID of the worker.
         worker: String,
     },
-    /// The master asks the application to choose a worker for a task. Answer by calling
+    /// The master asks the application to choose a worker for a job. Answer by calling
     /// [`Master::assign`](crate::Master::assign). Only a master without a strategy emits this
     /// event.
     ///
-    /// An unanswered question also blocks the later tasks that need the same abilities. Other tasks
+    /// An unanswered question also blocks the later jobs that need the same abilities. Other jobs
     /// are not affected.
     Asked(Question),
-    /// A task has been assigned to a worker.
+    /// A job has been assigned to a worker.
     Assigned {
-        /// The ID of the task.
-        task: TaskId,
-        /// The ID of the worker that received the task.
+        /// The ID of the job.
+        task: JobId,
+        /// The ID of the worker that received the job.
         worker: String,
     },
-    /// A task has been reclaimed from a worker that vanished, missed a deadline or did not start
-    /// the task. The task either waits for another worker or has become a dead letter.
+    /// A job has been reclaimed from a worker that vanished, missed a deadline or did not start
+    /// the job. The job either waits for another worker or has become a dead letter.
     Reassigned {
-        /// The ID of the task.
-        task: TaskId,
-        /// The ID of the worker that held the task.
+        /// The ID of the job.
+        task: JobId,
+        /// The ID of the worker that held the job.
         from: String,
     },
-    /// The result of a task has been committed.
+    /// The result of a job has been committed.
     Completed {
-        /// The ID of the task.
-        task: TaskId,
-        /// The ID of the worker that completed the task. Empty if the master does not know it.
+        /// The ID of the job.
+        task: JobId,
+        /// The ID of the worker that completed the job. Empty if the master does not know it.
         worker: String,
     },
-    /// A task has become a dead letter.
+    /// A job has become a dead letter.
     Dead {
-        /// The ID of the task.
-        task: TaskId,
+        /// The ID of the job.
+        task: JobId,
         /// The reason stored in the dead letter.
         reason: String,
     },

@@ -1,13 +1,13 @@
 //! Deletes expired records for the leading master, at a cost that follows the number that expire.
 //!
-//! A record's age counts from when its task finished, but the server orders records by task number.
-//! The two are related: tasks are numbered in order of submission, and a task finishes after it was
-//! submitted. Once the master has read a record whose task was submitted at time T, every record
+//! A record's age counts from when its job finished, but the server orders records by job number.
+//! The two are related: jobs are numbered in order of submission, and a job finishes after it was
+//! submitted. Once the master has read a record whose job was submitted at time T, every record
 //! with a higher number was therefore created after T. The master *walks* the records in ascending
 //! order only while T is old enough for one of them to have expired. It keeps an index of the
 //! records that it has passed, and a watch event reports each record that appears among them.
 //!
-//! If tasks have different periods, the walk follows the shortest, and reads each record's header.
+//! If jobs have different periods, the walk follows the shortest, and reads each record's header.
 //!
 //! A result with its own retention can expire before the walk reaches it. The worker therefore
 //! writes such a result twice, which causes an event and leaves a version above 0. It also writes
@@ -28,19 +28,19 @@ use crate::base::session::{ErrorClass, classify};
 use crate::tasks::layout::RecordKind;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::master::call_receipts::ReceiptKeeper;
-use crate::tasks::master::failed_tasks::FailedTasks;
+use crate::tasks::master::failed_tasks::FailedJobs;
 use crate::tasks::master::pins::Pins;
 use crate::tasks::operations::clock::{now, refresh_server_time};
 use crate::tasks::operations::retention::records::{BATCH_LEN, Deleted, Record};
 use crate::tasks::operations::retention::task_periods::Ages;
 use crate::tasks::operations::retention::{RetentionSweep, millis};
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
 
 /// The interval at which the master checks whether a record has expired. A check that finds nothing
 /// sends no request.
 const INTERVAL: Duration = Duration::from_millis(500);
-/// The pause for each record that was read only to be indexed. It leaves the server to the tasks.
+/// The pause for each record that was read only to be indexed. It leaves the server to the jobs.
 const PAUSE_PER_KEPT_RECORD: Duration = Duration::from_micros(150);
 /// The delay before the master starts over after an error.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -52,7 +52,7 @@ const FOREVER: Duration = Duration::from_secs(100 * 365 * 86_400);
 /// The limits on the records of one kind.
 #[derive(Debug)]
 pub(crate) struct Policy {
-    /// The ages at which records are deleted, unless their tasks have set another.
+    /// The ages at which records are deleted, unless their jobs have set another.
     pub(crate) ages: Ages,
     /// The number of records above which the oldest are deleted.
     pub(crate) max_count: Option<u64>,
@@ -61,7 +61,7 @@ pub(crate) struct Policy {
 /// A record that a watch event has reported.
 #[derive(Debug)]
 struct Written {
-    task: TaskId,
+    job: JobId,
     /// Whether the record was written again, which flags a result that has its own retention.
     is_changed: bool,
 }
@@ -80,7 +80,7 @@ impl Expiry {
         Expiry { kind, receipts: None, written: Mutex::default() }
     }
 
-    /// Also keeps the results that the next attempt of a task with receipts may need.
+    /// Also keeps the results that the next attempt of a job with receipts may need.
     pub(crate) fn with_receipts(self, receipts: Arc<ReceiptKeeper>) -> Expiry {
         Expiry { receipts: Some(receipts), ..self }
     }
@@ -89,11 +89,11 @@ impl Expiry {
         lock(&self.written)
     }
 
-    /// Notes a watch event for the record of `task`.
-    pub(crate) fn on_event(&self, task: &TaskId, kind: EventKind) {
+    /// Notes a watch event for the record of `job`.
+    pub(crate) fn on_event(&self, job: &JobId, kind: EventKind) {
         if matches!(kind, EventKind::Created | EventKind::DataChanged) {
             self.written()
-                .push(Written { task: task.clone(), is_changed: kind == EventKind::DataChanged });
+                .push(Written { job: job.clone(), is_changed: kind == EventKind::DataChanged });
         }
     }
 
@@ -109,7 +109,7 @@ impl Expiry {
         &self,
         sweep: &RetentionSweep,
         policy: &Policy,
-        failed: &FailedTasks,
+        failed: &FailedJobs,
     ) -> Infallible {
         loop {
             self.forget_events();
@@ -125,7 +125,7 @@ impl Expiry {
         &self,
         sweep: &RetentionSweep,
         policy: &Policy,
-        failed: &FailedTasks,
+        failed: &FailedJobs,
     ) -> Result<Infallible, Error> {
         let mut state = Sweeper::start(sweep, self.kind, policy, failed).await?;
         state.receipts = self.receipts.as_deref();
@@ -144,10 +144,10 @@ struct Sweeper<'a> {
     policy: &'a Policy,
     /// The records that are kept beyond the policy, and do not count towards `max_count`.
     pins: &'a Pins,
-    failed: &'a FailedTasks,
+    failed: &'a FailedJobs,
     receipts: Option<&'a ReceiptKeeper>,
     walk: Listing,
-    /// The last task that the walk has reviewed. The listing is further ahead if the server has
+    /// The last job that the walk has reviewed. The listing is further ahead if the server has
     /// returned all names at once.
     walked: Option<CompactId>,
     /// The time at which the walk last asked the server for names.
@@ -171,7 +171,7 @@ impl<'a> Sweeper<'a> {
         sweep: &'a RetentionSweep,
         kind: RecordKind,
         policy: &'a Policy,
-        failed: &'a FailedTasks,
+        failed: &'a FailedJobs,
     ) -> Result<Sweeper<'a>, Error> {
         let parent = kind.parent_path(&sweep.layout);
         let stat = sweep.client.exists(&parent).await?.unwrap_or_default();
@@ -203,21 +203,21 @@ impl<'a> Sweeper<'a> {
 
     fn on_written(&mut self, written: Vec<Written>) {
         self.may_exceed_count |= !written.is_empty();
-        for Written { task, is_changed } in written {
-            if (is_changed || self.walk.has_passed(task.as_str()))
-                && let Some(task) = CompactId::of(&task)
+        for Written { job, is_changed } in written {
+            if (is_changed || self.walk.has_passed(job.as_str()))
+                && let Some(job) = CompactId::of(&job)
             {
-                self.by_expiry.add((i64::MIN, task));
+                self.by_expiry.add((i64::MIN, job));
             }
         }
     }
 
     /// Handles a batch of each kind of work that is due, and returns the time of the next step.
     async fn step(&mut self) -> Result<Instant, Error> {
-        for (created_ms, task) in self.pins.take_released(self.kind) {
-            self.by_expiry.add((i64::MIN, task));
+        for (created_ms, job) in self.pins.take_released(self.kind) {
+            self.by_expiry.add((i64::MIN, job));
             if self.policy.max_count.is_some() {
-                self.by_age.add((created_ms, task));
+                self.by_age.add((created_ms, job));
                 self.may_exceed_count = true;
             }
         }
@@ -255,11 +255,11 @@ impl<'a> Sweeper<'a> {
         let due = pop_until(&mut self.by_expiry, now(&self.sweep.client), BATCH_LEN.into());
         // Another client may have deleted these records. `review` adds the others again.
         for &age in self.policy.ages.limits() {
-            for (expiry_ms, task) in &due {
-                self.by_age.remove((expiry_ms.saturating_sub(millis(age)), *task));
+            for (expiry_ms, job) in &due {
+                self.by_age.remove((expiry_ms.saturating_sub(millis(age)), *job));
             }
         }
-        let records = self.read(due.iter().map(|(_, task)| *task).collect()).await?;
+        let records = self.read(due.iter().map(|(_, job)| *job).collect()).await?;
         self.review(records).await?;
         Ok(due.len())
     }
@@ -270,9 +270,9 @@ impl<'a> Sweeper<'a> {
         if self.walk.needs_request() {
             self.listed_ms = self.now_ms();
         }
-        let tasks = self.walk.next(&self.sweep.client).await?.unwrap_or_default();
-        self.walked = tasks.last().copied().or(self.walked);
-        let mut records = self.read(tasks).await?;
+        let jobs = self.walk.next(&self.sweep.client).await?.unwrap_or_default();
+        self.walked = jobs.last().copied().or(self.walked);
+        let mut records = self.read(jobs).await?;
         if self.walk.is_finished() {
             self.horizon_ms = self.listed_ms;
         } else if let Some(last) = records.last_mut() {
@@ -287,13 +287,13 @@ impl<'a> Sweeper<'a> {
     /// Searches the next page for results with their own retention, and returns its length.
     async fn advance_search(&mut self) -> Result<usize, Error> {
         let Some(search) = &mut self.search else { return Ok(0) };
-        let mut tasks = search.next(&self.sweep.client).await?.unwrap_or_default();
-        tasks.retain(|task| Some(*task) > self.walked);
-        let len = tasks.len();
+        let mut jobs = search.next(&self.sweep.client).await?.unwrap_or_default();
+        jobs.retain(|job| Some(*job) > self.walked);
+        let len = jobs.len();
         if len == 0 {
             self.search = None;
         }
-        let mut records = self.read(tasks).await?;
+        let mut records = self.read(jobs).await?;
         records.retain(|record| record.head.is_some() && record.stat.version != 0);
         self.review(records).await?;
         Ok(len)
@@ -325,16 +325,16 @@ impl<'a> Sweeper<'a> {
         }
         self.may_exceed_count = excess > 0;
         let has_more = excess > oldest.len() as u64;
-        let records = self.read(oldest.drain(..).map(|(_, task)| task).collect()).await?;
+        let records = self.read(oldest.drain(..).map(|(_, job)| job).collect()).await?;
         self.delete(records).await?;
         Ok(has_more)
     }
 
-    /// Reads the records of `tasks`, with the headers that determine their retention.
-    async fn read(&self, mut tasks: Vec<CompactId>) -> Result<Vec<Record>, Error> {
-        tasks.sort_unstable();
-        tasks.dedup();
-        let mut records = self.sweep.read_stats(&tasks, self.kind).await?;
+    /// Reads the records of `jobs`, with the headers that determine their retention.
+    async fn read(&self, mut jobs: Vec<CompactId>) -> Result<Vec<Record>, Error> {
+        jobs.sort_unstable();
+        jobs.dedup();
+        let mut records = self.sweep.read_stats(&jobs, self.kind).await?;
         let is_uniform = self.policy.ages.is_uniform();
         let needs_head = |record: &Record| !is_uniform || record.stat.version != 0;
         self.sweep.read_heads(&mut records, self.kind, needs_head).await?;
@@ -347,7 +347,7 @@ impl<'a> Sweeper<'a> {
             Some(head) if head.keep_result_ms > 0 => {
                 Some(Duration::from_millis(head.keep_result_ms))
             }
-            Some(head) => self.policy.ages.of(head.function()),
+            Some(head) => self.policy.ages.of(head.task()),
             None => self.policy.ages.longest(),
         };
         let age = age.filter(|age| *age < FOREVER)?;
@@ -368,23 +368,23 @@ impl<'a> Sweeper<'a> {
             records.into_iter().partition(|record| has_expired(record, now_ms));
         for record in &kept {
             if let Some(expiry_ms) = self.expiry_ms(record) {
-                self.by_expiry.add((expiry_ms, record.task));
+                self.by_expiry.add((expiry_ms, record.job));
             }
             if self.policy.max_count.is_some() {
-                self.by_age.add((record.stat.ctime, record.task));
+                self.by_age.add((record.stat.ctime, record.job));
             }
         }
         self.delete(expired).await?;
         Ok(kept.len())
     }
 
-    /// Removes the records that an unfinished or a failed task needs.
+    /// Removes the records that an unfinished or a failed job needs.
     ///
-    /// A task has no pins from when it fails or is revived until its new record has been read. It
+    /// A job has no pins from when it fails or is revived until its new record has been read. It
     /// can do so at any time, so a record only remains if it had no pin throughout these reads.
     async fn defer_pinned(&self, records: &mut Vec<Record>) -> Result<(), Error> {
         for record in records.iter() {
-            self.pins.defer(self.kind, record.task, &record.stat);
+            self.pins.defer(self.kind, record.job, &record.stat);
         }
         while !records.is_empty() {
             let missed = self.failed.missed();
@@ -395,7 +395,7 @@ impl<'a> Sweeper<'a> {
                 break;
             }
         }
-        records.retain(|record| self.pins.take_if_free(self.kind, record.task, &record.stat));
+        records.retain(|record| self.pins.take_if_free(self.kind, record.job, &record.stat));
         Ok(())
     }
 
@@ -403,9 +403,9 @@ impl<'a> Sweeper<'a> {
     /// index, even if the server rejects a deletion.
     async fn delete(&mut self, mut records: Vec<Record>) -> Result<(), Error> {
         for record in &records {
-            self.by_age.remove((record.stat.ctime, record.task));
+            self.by_age.remove((record.stat.ctime, record.job));
             if let Some(expiry_ms) = self.expiry_ms(record) {
-                self.by_expiry.remove((expiry_ms, record.task));
+                self.by_expiry.remove((expiry_ms, record.job));
             }
         }
         let mut spared = records.clone();
@@ -415,8 +415,8 @@ impl<'a> Sweeper<'a> {
         if let Some(receipts) = self.receipts {
             receipts.withhold(self.sweep, &mut records).await?;
         }
-        let doomed: FxHashSet<_> = records.iter().map(|record| record.task).collect();
-        spared.retain(|record| !doomed.contains(&record.task));
+        let doomed: FxHashSet<_> = records.iter().map(|record| record.job).collect();
+        spared.retain(|record| !doomed.contains(&record.job));
         let mut deleted = Deleted::default();
         self.sweep.delete(records, self.kind, &mut deleted).await?;
         if !is_planted(&self.sweep.client, Failpoint::KeepSparedKey) {

@@ -1,4 +1,4 @@
-//! Pins the inputs of the failed tasks, so that a retry finds them.
+//! Pins the inputs of the failed jobs, so that a retry finds them.
 //!
 //! The master reads a dead letter once per connection, and only when retention is about to delete a
 //! record in a queue that has had a workflow.
@@ -17,8 +17,8 @@ use crate::base::packed_map::PackedMap;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::master::pins::Pins;
-use crate::tasks::operations::dead_letter::DeadTask;
-use crate::tasks::record::TaskId;
+use crate::tasks::operations::dead_letter::DeadJob;
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
 
 /// The number of dead letters that are held in memory at once.
@@ -26,62 +26,62 @@ const BATCH_LEN: usize = 32;
 
 /// The leading master's view of the dead letters during one connection.
 #[derive(Debug)]
-pub(crate) struct FailedTasks {
+pub(crate) struct FailedJobs {
     pins: Pins,
-    state: Mutex<FailedTasksState>,
+    state: Mutex<FailedJobsState>,
 }
 
 #[derive(Debug, Default)]
-struct FailedTasksState {
+struct FailedJobsState {
     is_listed: bool,
     /// The dead letters that were deleted during the listing, which may still include them.
     deleted_while_listing: Option<BTreeSet<CompactId>>,
-    /// The unread dead letters, each with a serial number, because a task can fail again.
+    /// The unread dead letters, each with a serial number, because a job can fail again.
     unread: PackedMap<CompactId, u64>,
     last_number: u64,
     /// The number of dead letters that were deleted before they were read.
     missed: u64,
 }
 
-impl FailedTasksState {
-    fn add(&mut self, task: CompactId) {
+impl FailedJobsState {
+    fn add(&mut self, job: CompactId) {
         self.last_number += 1;
-        self.unread.insert(task, self.last_number);
+        self.unread.insert(job, self.last_number);
     }
 }
 
-impl FailedTasks {
-    pub(crate) fn new(pins: Pins) -> FailedTasks {
-        FailedTasks { pins, state: Mutex::default() }
+impl FailedJobs {
+    pub(crate) fn new(pins: Pins) -> FailedJobs {
+        FailedJobs { pins, state: Mutex::default() }
     }
 
     pub(crate) fn pins(&self) -> &Pins {
         &self.pins
     }
 
-    fn state(&self) -> MutexGuard<'_, FailedTasksState> {
+    fn state(&self) -> MutexGuard<'_, FailedJobsState> {
         lock(&self.state)
     }
 
-    /// Notes a watch event for the dead letter of `task`.
-    pub(crate) fn on_event(&self, task: &TaskId, kind: EventKind) {
-        let Some(task) = CompactId::of(task) else { return };
+    /// Notes a watch event for the dead letter of `job`.
+    pub(crate) fn on_event(&self, job: &JobId, kind: EventKind) {
+        let Some(job) = CompactId::of(job) else { return };
         let mut state = self.state();
         match kind {
-            EventKind::Created => state.add(task),
+            EventKind::Created => state.add(job),
             EventKind::Deleted => {
-                state.missed += u64::from(state.unread.remove(task).is_some() || !state.is_listed);
+                state.missed += u64::from(state.unread.remove(job).is_some() || !state.is_listed);
                 if let Some(deleted) = &mut state.deleted_while_listing {
-                    deleted.insert(task);
+                    deleted.insert(job);
                 }
-                self.pins.unpin_for_letter(task);
+                self.pins.unpin_for_letter(job);
             }
             _ => {}
         }
     }
 
     /// Returns a number that grows whenever a dead letter is found to be deleted before it is read.
-    /// Its task may be waiting again, with inputs that nothing has pinned yet.
+    /// Its job may be waiting again, with inputs that nothing has pinned yet.
     pub(crate) fn missed(&self) -> u64 {
         self.state().missed
     }
@@ -105,18 +105,18 @@ impl FailedTasks {
         }
         let unread: Vec<_> = self.state().unread.iter().copied().collect();
         for batch in unread.chunks(BATCH_LEN) {
-            let paths = batch.iter().map(|(task, _)| layout.dead_letter(&task.expand()));
+            let paths = batch.iter().map(|(job, _)| layout.dead_letter(&job.expand()));
             let reads = join_all(paths.map(|path| bulk::get(client, &path))).await;
 
             let mut state = self.state();
-            for (&(task, number), read) in batch.iter().zip(reads) {
+            for (&(job, number), read) in batch.iter().zip(reads) {
                 match read {
                     // The entry has changed during the read, so the reply may be outdated.
-                    _ if state.unread.get(task) != Some(&number) => continue,
+                    _ if state.unread.get(job) != Some(&number) => continue,
                     Ok(_) if is_planted(client, Failpoint::DropInputsOfFailed) => {}
                     Ok((data, stat)) => {
-                        let inputs = DeadTask::decode(task.expand(), data, stat).needed_inputs();
-                        self.pins.pin_for_letter(task, stat.czxid, inputs);
+                        let inputs = DeadJob::decode(job.expand(), data, stat).needed_inputs();
+                        self.pins.pin_for_letter(job, stat.czxid, inputs);
                     }
                     Err(error) if error.is(NoAuth) => {}
                     // The entry stays until its event, which also tells the master of the revival.
@@ -126,7 +126,7 @@ impl FailedTasks {
                     }
                     Err(error) => return Err(error),
                 }
-                state.unread.remove(task);
+                state.unread.remove(job);
             }
         }
         Ok(true)
@@ -136,16 +136,16 @@ impl FailedTasks {
     async fn list(&self, client: &Client, layout: &Layout) -> Result<(), Error> {
         self.state().deleted_while_listing.get_or_insert_default();
         let mut listing = Listing::ascending(layout.dead(), FULL_PAGE);
-        while let Some(tasks) = listing.next(client).await? {
+        while let Some(jobs) = listing.next(client).await? {
             let mut state = self.state();
-            for task in tasks {
+            for job in jobs {
                 // If there is no such set, a concurrent call has completed the listing.
                 let is_new = state
                     .deleted_while_listing
                     .as_ref()
-                    .is_some_and(|deleted| !deleted.contains(&task));
-                if is_new && !state.unread.contains(task) {
-                    state.add(task);
+                    .is_some_and(|deleted| !deleted.contains(&job));
+                if is_new && !state.unread.contains(job) {
+                    state.add(job);
                 }
             }
         }

@@ -1,7 +1,7 @@
-//! The master's view of the functions that an operator has paused or limited.
+//! The master's view of the tasks that an operator has paused or limited.
 //!
-//! A watch event does not contain a function's new control. The function is held until the controls
-//! have been read again, so a task that is submitted during a pause cannot escape the pause.
+//! A watch event does not contain a task's new control. The task is held until the controls
+//! have been read again, so a job that is submitted during a pause cannot escape the pause.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,40 +11,40 @@ use crate::tasks::operations::controls::Controls;
 use crate::tasks::record::key_limit::{CountedLimit, KeyLimit};
 
 #[derive(Debug, Default)]
-pub(crate) struct FunctionControls {
+pub(crate) struct TaskControls {
     paused: BTreeSet<String>,
     limits: BTreeMap<String, CountedLimit>,
-    /// The functions whose controls have changed since the last read began.
+    /// The tasks whose controls have changed since the last read began.
     changed: BTreeSet<String>,
-    /// The functions whose changes the read in flight will reveal.
+    /// The tasks whose changes the read in flight will reveal.
     reading: BTreeSet<String>,
 }
 
-impl FunctionControls {
-    pub(crate) fn new(controls: Controls) -> FunctionControls {
-        let mut functions = FunctionControls::default();
+impl TaskControls {
+    pub(crate) fn new(controls: Controls) -> TaskControls {
+        let mut tasks = TaskControls::default();
         for (name, control) in controls {
             if let Some(limit) = control.counted_limit(&name) {
-                functions.limits.insert(name.clone(), limit);
+                tasks.limits.insert(name.clone(), limit);
             }
             if control.is_paused() {
-                functions.paused.insert(name);
+                tasks.paused.insert(name);
             }
         }
-        functions
+        tasks
     }
 
-    /// Returns the limit of the function `name`, if it has one.
+    /// Returns the limit of the task `name`, if it has one.
     pub(crate) fn limit(&self, name: &str) -> Option<&Arc<KeyLimit>> {
         self.limits.get(name).map(|counted| &counted.limit)
     }
 
-    /// Returns `true` unless the function `name` has reached its limit.
+    /// Returns `true` unless the task `name` has reached its limit.
     pub(crate) fn has_room(&self, name: &str, limiter: &Limiter) -> bool {
         self.limits.get(name).is_none_or(|counted| limiter.has_room(counted))
     }
 
-    /// Returns the functions whose tasks must not be assigned.
+    /// Returns the tasks whose jobs must not be assigned.
     pub(crate) fn held(&self) -> BTreeSet<String> {
         self.paused.iter().chain(&self.changed).chain(&self.reading).cloned().collect()
     }
@@ -63,9 +63,9 @@ impl FunctionControls {
     }
 
     pub(crate) fn finish_read(&mut self, controls: Controls) {
-        *self = FunctionControls {
+        *self = TaskControls {
             changed: std::mem::take(&mut self.changed),
-            ..FunctionControls::new(controls)
+            ..TaskControls::new(controls)
         };
     }
 }

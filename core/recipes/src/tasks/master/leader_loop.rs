@@ -27,11 +27,11 @@ use crate::base::session::{ErrorClass, classify};
 use crate::lock::election::Leadership;
 use crate::tasks::layout::{Layout, QueueNode, RecordKind};
 use crate::tasks::master::assignment_request::Answer;
-use crate::tasks::master::backlog::hidden::HiddenTasks;
+use crate::tasks::master::backlog::hidden::HiddenJobs;
 use crate::tasks::master::call_receipts::ReceiptKeeper;
 use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::expiry::Expiry;
-use crate::tasks::master::failed_tasks::FailedTasks;
+use crate::tasks::master::failed_tasks::FailedJobs;
 use crate::tasks::master::limiter::WindowWrite;
 use crate::tasks::master::ordered_writes::{Fault, OrderedWrites, Planned, Unconfirmed};
 use crate::tasks::master::requests::{Reply, is_deposed};
@@ -45,7 +45,7 @@ use crate::tasks::operations::job_log;
 use crate::tasks::operations::reclaim::Reclaimed;
 use crate::tasks::operations::retention::RetentionSweep;
 use crate::tasks::operations::retention::periods::Periods;
-use crate::tasks::record::{DeadHead, TaskId};
+use crate::tasks::record::{DeadHead, JobId};
 
 /// The reason why a master's term ended.
 #[derive(Debug)]
@@ -67,7 +67,7 @@ struct Classified<T> {
 struct Expiries {
     results: Expiry,
     dead: Expiry,
-    failed: FailedTasks,
+    failed: FailedJobs,
     receipts: Arc<ReceiptKeeper>,
 }
 
@@ -75,7 +75,7 @@ struct Expiries {
 struct QueueWatch<'a> {
     events: Watch,
     expiries: &'a Expiries,
-    hidden: HiddenTasks,
+    hidden: HiddenJobs,
     arrivals: Arrivals,
 }
 
@@ -85,7 +85,7 @@ pub(crate) struct LeaderLoop<'a> {
     pub(crate) leadership: &'a Leadership,
     pub(crate) clock: ClockPoller,
     pub(crate) max_attempts: u32,
-    /// The periods of the tasks for which no App has stored any.
+    /// The periods of the jobs for which no App has stored any.
     pub(crate) periods: Periods,
     pub(crate) max_results: Option<u64>,
     pub(crate) strategy: Option<&'a dyn Strategy>,
@@ -138,10 +138,10 @@ impl LeaderLoop<'_> {
     }
 
     /// Sets the one watch that covers the whole queue. Each connection needs its own, because a
-    /// restored watch does not receive the records of new tasks.
-    async fn watch_queue(&self) -> Result<(Watch, HiddenTasks), Error> {
+    /// restored watch does not receive the records of new jobs.
+    async fn watch_queue(&self) -> Result<(Watch, HiddenJobs), Error> {
         let watch = watch_tree_with_sequential_data(self.client, self.layout.root());
-        let hidden = HiddenTasks::start(self.client, self.layout).await?;
+        let hidden = HiddenJobs::start(self.client, self.layout).await?;
         let mut events = watch.await?;
         // `hidden` has already counted these changes, and the scan will include them.
         while events.try_next().is_some() {}
@@ -176,12 +176,12 @@ impl LeaderLoop<'_> {
         let expiries = Expiries {
             results: Expiry::new(RecordKind::Done).with_receipts(receipts.clone()),
             dead: Expiry::new(RecordKind::Dead),
-            failed: FailedTasks::new(scheduler.graph.pins().clone()),
+            failed: FailedJobs::new(scheduler.graph.pins().clone()),
             receipts,
         };
         let watch =
             QueueWatch { events, expiries: &expiries, hidden, arrivals: Arrivals::default() };
-        // A busy `follow` uses up the task's cooperative budget, so it is polled last.
+        // A busy `follow` uses up the job's cooperative budget, so it is polled last.
         tokio::select! {
             biased;
             never = self.expire(&sweep, &expiries) => match never {},
@@ -212,25 +212,25 @@ impl LeaderLoop<'_> {
     ) {
         let expiries = watch.expiries;
         if event.kind == EventKind::Created
-            && let Some(task) = self.layout.parse_receipts_path(&event.path)
+            && let Some(job) = self.layout.parse_receipts_path(&event.path)
         {
-            expiries.receipts.track(&task);
+            expiries.receipts.track(&job);
         }
 
         let Some(node) = self.layout.parse_path(&event.path) else { return };
         expiries.receipts.on_event(&node, event.kind);
         match &node {
-            QueueNode::Task(task) => {
+            QueueNode::Job(job) => {
                 watch.hidden.on_event(event);
-                watch.arrivals.on_event(task, record);
+                watch.arrivals.on_event(job, record);
             }
-            QueueNode::Result(task) => expiries.results.on_event(task, event.kind),
-            QueueNode::Dead(task) => {
-                expiries.dead.on_event(task, event.kind);
-                expiries.failed.on_event(task, event.kind);
+            QueueNode::Result(job) => expiries.results.on_event(job, event.kind),
+            QueueNode::Dead(job) => {
+                expiries.dead.on_event(job, event.kind);
+                expiries.failed.on_event(job, event.kind);
             }
-            QueueNode::Progress(task) if event.kind != EventKind::Deleted => {
-                scheduler.on_progress(task, event.zxid);
+            QueueNode::Progress(job) if event.kind != EventKind::Deleted => {
+                scheduler.on_progress(job, event.zxid);
             }
             _ => {}
         }
@@ -245,12 +245,12 @@ impl LeaderLoop<'_> {
         out: &mut Vec<Action>,
     ) -> Result<bool, TermEnd> {
         match reply {
-            Reply::Fetched(task, generation, outcome) => {
+            Reply::Fetched(job, generation, outcome) => {
                 let Classified { value: ready, disconnected } =
-                    self.classify_outcome(outcome, task.as_str())?;
+                    self.classify_outcome(outcome, job.as_str())?;
                 match ready {
-                    Some(ready) => scheduler.on_task_read(&task, generation, ready),
-                    None => scheduler.on_read_rejected(&task, generation),
+                    Some(ready) => scheduler.on_job_read(&job, generation, ready),
+                    None => scheduler.on_read_rejected(&job, generation),
                 }
                 Ok(disconnected)
             }
@@ -272,11 +272,11 @@ impl LeaderLoop<'_> {
                 scheduler.on_worker_read(&worker, head.flatten(), out);
                 Ok(disconnected)
             }
-            Reply::AssignmentRead { worker, task, outcome } => {
+            Reply::AssignmentRead { worker, job, outcome } => {
                 let Classified { value: terms, disconnected } =
-                    self.classify_outcome(outcome, task.as_str())?;
+                    self.classify_outcome(outcome, job.as_str())?;
                 if let Some(terms) = terms.flatten() {
-                    scheduler.on_assignment_read(&worker, &task, terms);
+                    scheduler.on_assignment_read(&worker, &job, terms);
                 }
                 Ok(disconnected)
             }
@@ -286,19 +286,19 @@ impl LeaderLoop<'_> {
                 scheduler.on_starts_read(&worker, found, out);
                 Ok(disconnected)
             }
-            Reply::StepRun { task, outcome } => {
+            Reply::StepRun { job, outcome } => {
                 let Classified { value: finding, disconnected } =
-                    self.classify_outcome(outcome, task.expand().as_str())?;
-                scheduler.graph.on_step(task, finding, Instant::now());
+                    self.classify_outcome(outcome, job.expand().as_str())?;
+                scheduler.graph.on_step(job, finding, Instant::now());
                 Ok(disconnected)
             }
-            Reply::DeadRead { task, outcome } => self.handle_dead_letter(scheduler, task, outcome),
-            Reply::Reclaimed { worker, task, outcome } => {
-                self.handle_reclaimed(scheduler, worker, task, outcome)
+            Reply::DeadRead { job, outcome } => self.handle_dead_letter(scheduler, job, outcome),
+            Reply::Reclaimed { worker, job, outcome } => {
+                self.handle_reclaimed(scheduler, worker, job, outcome)
             }
             Reply::ProgressChecked { overdue, outcome } => {
                 let Classified { value: checked, disconnected } =
-                    self.classify_outcome(outcome, overdue.task.as_str())?;
+                    self.classify_outcome(outcome, overdue.job.as_str())?;
                 if checked.is_some() {
                     scheduler.on_progress_checked(overdue, out);
                 }
@@ -321,7 +321,7 @@ impl LeaderLoop<'_> {
         scheduler: &mut Scheduler,
         outcome: Result<Controls, Error>,
     ) -> Result<bool, TermEnd> {
-        let controls = self.classify_outcome(outcome, &self.layout.functions())?.value;
+        let controls = self.classify_outcome(outcome, &self.layout.controls())?.value;
         let Some(controls) = controls else { return Ok(true) };
         scheduler.on_controls_read(controls);
         Ok(false)
@@ -337,7 +337,7 @@ impl LeaderLoop<'_> {
             if ready.head.scheduling.ordinary
                 && is_planted(self.client, Failpoint::WithdrawOrdinary)
             {
-                out.push(Action::Withdraw { worker: worker.clone(), task: ready.task.clone() });
+                out.push(Action::Withdraw { worker: worker.clone(), job: ready.job.clone() });
             }
             scheduler.on_assign_reply(&worker, ready, None, out);
         }
@@ -352,7 +352,7 @@ impl LeaderLoop<'_> {
         out: &mut Vec<Action>,
     ) -> Result<bool, TermEnd> {
         for Planned { worker, ready } in &assignments {
-            job_log::not_assigned(&ready.task, worker, &error);
+            job_log::not_assigned(&ready.job, worker, &error);
         }
         if matches!(fault, Fault::Master) {
             return Ok(self.classify_outcome::<()>(Err(error), "")?.disconnected);
@@ -372,20 +372,20 @@ impl LeaderLoop<'_> {
         &self,
         scheduler: &mut Scheduler,
         worker: String,
-        task: TaskId,
+        job: JobId,
         outcome: Result<Reclaimed, Error>,
     ) -> Result<bool, TermEnd> {
         let Classified { value: reclaimed, disconnected } =
-            self.classify_outcome(outcome, task.as_str())?;
+            self.classify_outcome(outcome, job.as_str())?;
         if matches!(reclaimed, Some(Reclaimed::Withdrawn)) {
-            scheduler.on_withdrawn(&task);
+            scheduler.on_withdrawn(&job);
         }
         match reclaimed {
             Some(Reclaimed::Returned | Reclaimed::Withdrawn) => {
-                self.events.push(MasterEvent::Reassigned { task, from: worker });
+                self.events.push(MasterEvent::Reassigned { task: job, from: worker });
             }
-            Some(Reclaimed::Kept) => scheduler.restore_assignment(worker, task),
-            None if !disconnected => scheduler.on_reclaim_rejected(worker, task),
+            Some(Reclaimed::Kept) => scheduler.restore_assignment(worker, job),
+            None if !disconnected => scheduler.on_reclaim_rejected(worker, job),
             Some(Reclaimed::Gone | Reclaimed::Started) | None => {}
         }
         Ok(disconnected)
@@ -418,14 +418,14 @@ impl LeaderLoop<'_> {
     fn handle_dead_letter(
         &self,
         scheduler: &mut Scheduler,
-        task: TaskId,
+        job: JobId,
         outcome: Result<Option<DeadHead>, Error>,
     ) -> Result<bool, TermEnd> {
         let Classified { value: letter, disconnected } =
-            self.classify_outcome(outcome, task.as_str())?;
+            self.classify_outcome(outcome, job.as_str())?;
         if let Some(letter) = letter.flatten() {
-            scheduler.on_dead_letter_read(&task, &letter);
-            self.events.push(MasterEvent::Dead { task, reason: letter.reason });
+            scheduler.on_dead_letter_read(&job, &letter);
+            self.events.push(MasterEvent::Dead { task: job, reason: letter.reason });
         }
         Ok(disconnected)
     }

@@ -1,10 +1,10 @@
-//! Counts what each limit key is using, and tells how many more of its tasks may start. This module
+//! Counts what each limit key is using, and tells how many more of its jobs may start. This module
 //! reads no clock.
 //!
-//! A task counts against its own limit and that of its function, each of which has a key.
+//! A job counts against its own limit and that of its task, each of which has a key.
 //!
-//! A task holds one slot of each key from the moment the master sends its assignment. If the
-//! worker settles the task, the slot is free at once. If another client deletes the assignment,
+//! A job holds one slot of each key from the moment the master sends its assignment. If the
+//! worker settles the job, the slot is free at once. If another client deletes the assignment,
 //! the handler may still be running. The slot then stays taken for `REPORT_DELAY`, and after that
 //! for as long as the worker's registration lists the key.
 
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use self::windows::Windows;
 pub(crate) use self::windows::{WindowWrite, WriteKind};
 use crate::tasks::model::offers::REPORT_DELAY;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::key_limit::{CountedLimit, KeyLimit};
 use crate::tasks::record::window::WindowRecord;
 
@@ -33,14 +33,14 @@ struct Charge {
     creates_window: bool,
 }
 
-/// An assignment of a limited task, which may still be in flight.
+/// An assignment of a limited job, which may still be in flight.
 #[derive(Debug)]
 struct LimitedAssignment {
     charges: Vec<Charge>,
     worker: String,
-    /// The task's generation in the backlog, or 0 if this scheduler did not assign the task.
+    /// The job's generation in the backlog, or 0 if this scheduler did not assign the job.
     generation: u64,
-    /// Whether the master is taking the task away from its worker.
+    /// Whether the master is taking the job away from its worker.
     is_revoked: bool,
 }
 
@@ -66,7 +66,7 @@ struct EndedAssignment {
     assignment: LimitedAssignment,
     at: Instant,
     holds_slot: bool,
-    /// Whether the task has become a dead letter, which may be a cancellation.
+    /// Whether the job has become a dead letter, which may be a cancellation.
     may_be_cancelled: bool,
 }
 
@@ -76,10 +76,10 @@ pub(crate) struct Limiter {
     /// The number of slots taken by `assigned`, `ended`, `lingering` and `unreported`.
     running: HashMap<String, u32>,
     windows: Windows,
-    assigned: BTreeMap<TaskId, LimitedAssignment>,
-    ended: BTreeMap<TaskId, EndedAssignment>,
+    assigned: BTreeMap<JobId, LimitedAssignment>,
+    ended: BTreeMap<JobId, EndedAssignment>,
     /// The times at which assignments ended, oldest first.
-    endings: VecDeque<(Instant, TaskId)>,
+    endings: VecDeque<(Instant, JobId)>,
     /// The keys of the revoked handlers that each worker reports as running.
     lingering: BTreeMap<String, Vec<String>>,
     /// The keys of other handlers that may be running, each with the time at which it is released.
@@ -102,7 +102,7 @@ impl Limiter {
         }
     }
 
-    /// Returns how many more tasks with this limit may be assigned now.
+    /// Returns how many more jobs with this limit may be assigned now.
     pub(crate) fn room(&self, limit: &KeyLimit) -> u32 {
         let slots = match limit.max_running {
             0 => u32::MAX,
@@ -114,7 +114,7 @@ impl Limiter {
         }
     }
 
-    /// Returns `true` if another task with this limit may be assigned now.
+    /// Returns `true` if another job with this limit may be assigned now.
     pub(crate) fn has_room(&self, counted: &CountedLimit) -> bool {
         let running: u32 = counted.keys().filter_map(|key| self.running.get(key)).sum();
         let max_running = counted.limit.max_running;
@@ -149,14 +149,14 @@ impl Limiter {
     /// multi.
     pub(crate) fn acquire<'a>(
         &mut self,
-        task: &TaskId,
+        job: &JobId,
         generation: u64,
         worker: &str,
         limits: impl IntoIterator<Item = &'a Arc<KeyLimit>>,
         now: Instant,
     ) -> Vec<WindowWrite> {
         // Apache ZooKeeper before 3.6 can report the end of the previous assignment late.
-        self.end(task, now);
+        self.end(job, now);
         let mut writes = Vec::new();
         for limit in limits {
             let is_offer = limit.max_starts > 0;
@@ -164,19 +164,19 @@ impl Limiter {
             let creates_window =
                 write.as_ref().is_some_and(|write| write.kind == WriteKind::Create);
             let charge = Charge { limit: Arc::clone(limit), is_offer, creates_window };
-            self.charge(task, generation, worker, charge);
+            self.charge(job, generation, worker, charge);
             writes.extend(write);
         }
         writes
     }
 
-    fn charge(&mut self, task: &TaskId, generation: u64, worker: &str, charge: Charge) {
+    fn charge(&mut self, job: &JobId, generation: u64, worker: &str, charge: Charge) {
         self.take_slot(&charge.limit.key);
-        let entry = self.assigned.entry(task.clone());
+        let entry = self.assigned.entry(job.clone());
         entry.or_insert_with(|| LimitedAssignment::new(worker, generation)).charges.push(charge);
     }
 
-    /// Notes that the assignment of the task with the given generation has succeeded.
+    /// Notes that the assignment of the job with the given generation has succeeded.
     pub(crate) fn on_assigned(&mut self, limit: &KeyLimit, generation: u64) {
         if limit.max_starts > 0 {
             self.windows.on_offer_stored(limit, generation);
@@ -187,7 +187,7 @@ impl Limiter {
     /// `is_offer` is `false` if its start must not be added to the key's window.
     pub(crate) fn adopt(
         &mut self,
-        task: &TaskId,
+        job: &JobId,
         generation: u64,
         worker: &str,
         limit: &Arc<KeyLimit>,
@@ -195,7 +195,7 @@ impl Limiter {
     ) {
         if self
             .assigned
-            .get(task)
+            .get(job)
             .is_some_and(|assignment| assignment.keys().any(|key| *key == limit.key))
         {
             return;
@@ -205,7 +205,7 @@ impl Limiter {
             self.windows.adopt_offer(limit);
         }
         let charge = Charge { limit: Arc::clone(limit), is_offer, creates_window: false };
-        self.charge(task, generation, worker, charge);
+        self.charge(job, generation, worker, charge);
     }
 
     /// Restores the windows after the assignments of a scan have been adopted. `before` is the
@@ -215,7 +215,7 @@ impl Limiter {
             self.windows.restore(record, &before.windows, now);
         }
         // We have not seen whether these assignments were settled or cancelled.
-        let gone = before.assigned.iter().filter(|(task, _)| !self.assigned.contains_key(*task));
+        let gone = before.assigned.iter().filter(|(job, _)| !self.assigned.contains_key(*job));
         let ended = before.ended.values().filter(|ended| ended.holds_slot);
         let assignments =
             gone.map(|(_, assignment)| assignment).chain(ended.map(|ended| &ended.assignment));
@@ -229,13 +229,13 @@ impl Limiter {
     /// a key's window exists, if the rejection has shown that.
     pub(crate) fn cancel(
         &mut self,
-        task: &TaskId,
+        job: &JobId,
         generation: u64,
         has_window: impl Fn(&str) -> Option<bool>,
         now: Instant,
     ) {
-        if self.assigned.get(task).is_some_and(|assignment| assignment.generation == generation)
-            && let Some(assignment) = self.assigned.remove(task)
+        if self.assigned.get(job).is_some_and(|assignment| assignment.generation == generation)
+            && let Some(assignment) = self.assigned.remove(job)
         {
             for Charge { limit, is_offer, creates_window } in assignment.charges {
                 self.free_slot(&limit.key);
@@ -248,15 +248,15 @@ impl Limiter {
     }
 
     /// Returns how soon the master should find out whether an offer has started, or `None` if no
-    /// window depends on it. Most tasks finish earlier, which saves the read.
-    pub(crate) fn start_check_delay(&self, task: &TaskId) -> Option<Duration> {
-        let period_ms = self.assigned.get(task)?.offers().map(|limit| limit.period_ms).min()?;
+    /// window depends on it. Most jobs finish earlier, which saves the read.
+    pub(crate) fn start_check_delay(&self, job: &JobId) -> Option<Duration> {
+        let period_ms = self.assigned.get(job)?.offers().map(|limit| limit.period_ms).min()?;
         Some(Duration::from_millis(period_ms) / 100)
     }
 
-    pub(crate) fn on_started(&mut self, task: &TaskId, now: Instant) {
+    pub(crate) fn on_started(&mut self, job: &JobId, now: Instant) {
         for charge in
-            self.assigned.get_mut(task).into_iter().flat_map(|assignment| &mut assignment.charges)
+            self.assigned.get_mut(job).into_iter().flat_map(|assignment| &mut assignment.charges)
         {
             if std::mem::take(&mut charge.is_offer) {
                 self.windows.confirm(&charge.limit, now);
@@ -264,67 +264,67 @@ impl Limiter {
         }
     }
 
-    /// Notes that the master is about to reclaim a task whose handler may be running.
-    pub(crate) fn on_revoked(&mut self, task: &TaskId) {
-        if let Some(assignment) = self.assigned.get_mut(task) {
+    /// Notes that the master is about to reclaim a job whose handler may be running.
+    pub(crate) fn on_revoked(&mut self, job: &JobId) {
+        if let Some(assignment) = self.assigned.get_mut(job) {
             assignment.is_revoked = true;
         }
     }
 
-    pub(crate) fn on_assignment_deleted(&mut self, task: &TaskId, worker: &str, now: Instant) {
-        if self.assigned.get(task).is_some_and(|assignment| assignment.worker == worker) {
-            self.end(task, now);
+    pub(crate) fn on_assignment_deleted(&mut self, job: &JobId, worker: &str, now: Instant) {
+        if self.assigned.get(job).is_some_and(|assignment| assignment.worker == worker) {
+            self.end(job, now);
         }
     }
 
     /// Ends an assignment, but keeps its slot until we know that its handler has returned.
-    fn end(&mut self, task: &TaskId, now: Instant) {
-        let Some(assignment) = self.assigned.remove(task) else { return };
+    fn end(&mut self, job: &JobId, now: Instant) {
+        let Some(assignment) = self.assigned.remove(job) else { return };
         for limit in assignment.offers() {
             self.windows.confirm(limit, now);
         }
-        self.endings.push_back((now, task.clone()));
+        self.endings.push_back((now, job.clone()));
         let ended =
             EndedAssignment { assignment, at: now, holds_slot: true, may_be_cancelled: false };
         if let Some(earlier) =
-            self.ended.insert(task.clone(), ended).filter(|earlier| earlier.holds_slot)
+            self.ended.insert(job.clone(), ended).filter(|earlier| earlier.holds_slot)
         {
             let keys = earlier.assignment.keys();
             self.unreported.extend(keys.map(|key| (now + REPORT_DELAY, key.clone())));
         }
     }
 
-    /// Frees the slot of a task whose result has been committed.
-    pub(crate) fn on_completed(&mut self, task: &TaskId, now: Instant) {
-        self.on_started(task, now);
-        match self.assigned.remove(task) {
+    /// Frees the slot of a job whose result has been committed.
+    pub(crate) fn on_completed(&mut self, job: &JobId, now: Instant) {
+        self.on_started(job, now);
+        match self.assigned.remove(job) {
             Some(assignment) => {
                 for key in assignment.keys() {
                     self.free_slot(key);
                 }
             }
-            None => self.on_returned(task),
+            None => self.on_returned(job),
         }
     }
 
-    /// Keeps a retry from freeing the slot of a task whose handler may still be running.
-    pub(crate) fn on_dead_letter(&mut self, task: &TaskId) {
-        if let Some(ended) = self.ended.get_mut(task) {
+    /// Keeps a retry from freeing the slot of a job whose handler may still be running.
+    pub(crate) fn on_dead_letter(&mut self, job: &JobId) {
+        if let Some(ended) = self.ended.get_mut(job) {
             ended.may_be_cancelled = true;
         }
     }
 
-    /// Frees the slot of a task whose dead letter shows that its handler has ended.
-    pub(crate) fn on_handler_ended(&mut self, task: &TaskId) {
-        if let Some(ended) = self.ended.get_mut(task) {
+    /// Frees the slot of a job whose dead letter shows that its handler has ended.
+    pub(crate) fn on_handler_ended(&mut self, job: &JobId) {
+        if let Some(ended) = self.ended.get_mut(job) {
             ended.may_be_cancelled = false;
         }
-        self.on_returned(task);
+        self.on_returned(job);
     }
 
-    /// Frees the slot of a task that has returned to the queue, unless it was revoked.
-    pub(crate) fn on_returned(&mut self, task: &TaskId) {
-        if let Some(ended) = self.ended.get_mut(task)
+    /// Frees the slot of a job that has returned to the queue, unless it was revoked.
+    pub(crate) fn on_returned(&mut self, job: &JobId) {
+        if let Some(ended) = self.ended.get_mut(job)
             && !(ended.assignment.is_revoked || ended.may_be_cancelled)
             && std::mem::take(&mut ended.holds_slot)
         {
@@ -336,10 +336,9 @@ impl Limiter {
     }
 
     /// Takes back an offer that has returned to the queue without being started.
-    pub(crate) fn on_withdrawn(&mut self, task: &TaskId, now: Instant) {
-        if !self.assigned.contains_key(task)
-            && let Some(EndedAssignment { assignment, at, holds_slot, .. }) =
-                self.ended.remove(task)
+    pub(crate) fn on_withdrawn(&mut self, job: &JobId, now: Instant) {
+        if !self.assigned.contains_key(job)
+            && let Some(EndedAssignment { assignment, at, holds_slot, .. }) = self.ended.remove(job)
         {
             if holds_slot {
                 for key in assignment.keys() {
@@ -382,10 +381,9 @@ impl Limiter {
 
     /// Releases the slots and starts that have expired, and returns the writes that are due.
     pub(crate) fn tick(&mut self, now: Instant) -> Vec<WindowWrite> {
-        while let Some((at, task)) = self.endings.pop_front_if(|(at, _)| *at + REPORT_DELAY <= now)
-        {
-            if self.ended.get(&task).is_some_and(|ended| ended.at == at)
-                && let Some(ended) = self.ended.remove(&task).filter(|ended| ended.holds_slot)
+        while let Some((at, job)) = self.endings.pop_front_if(|(at, _)| *at + REPORT_DELAY <= now) {
+            if self.ended.get(&job).is_some_and(|ended| ended.at == at)
+                && let Some(ended) = self.ended.remove(&job).filter(|ended| ended.holds_slot)
             {
                 for key in ended.assignment.keys() {
                     self.free_slot(key);

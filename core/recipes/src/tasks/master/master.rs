@@ -1,6 +1,6 @@
 //! The master's public handle and its election loop.
 //!
-//! The leading master assigns waiting tasks to workers, while the other masters stand by. All state
+//! The leading master assigns waiting jobs to workers, while the other masters stand by. All state
 //! is stored in znodes, so any standby master can take over.
 
 use std::sync::Arc;
@@ -33,7 +33,7 @@ use crate::tasks::master::strategy::{LeastLoaded, Strategy};
 use crate::tasks::operations::clock::poller::ClockPoller;
 use crate::tasks::operations::identity::resolve_id;
 use crate::tasks::operations::retention::periods::Periods;
-use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, TaskId};
+use crate::tasks::record::{DEFAULT_MAX_ATTEMPTS, JobId};
 
 /// The configuration of a [`Master`].
 #[derive(Clone, Debug)]
@@ -41,15 +41,15 @@ pub struct MasterOptions {
     /// The ID that other clients see while this master leads. It must not contain a slash. If it is
     /// empty, a unique ID is generated.
     pub id: String,
-    /// The maximum number of attempts for tasks that do not set their own limit. After the last
-    /// attempt, a task becomes a dead letter. Defaults to 3, and 0 is treated as 1.
+    /// The maximum number of attempts for jobs that do not set their own limit. After the last
+    /// attempt, a job becomes a dead letter. Defaults to 3, and 0 is treated as 1.
     pub max_attempts: u32,
-    /// The strategy that chooses a worker for each task. Defaults to [`crate::LeastLoaded`]. If it
+    /// The strategy that chooses a worker for each job. Defaults to [`crate::LeastLoaded`]. If it
     /// is `None`, the application chooses by answering [`MasterEvent::Asked`].
     pub strategy: Option<Arc<dyn Strategy>>,
     /// How long to keep each result. After this time, the master deletes the result and its
-    /// idempotence key. The deletion can be late by a second, and a task can set its own time.
-    /// The tasks of an App have that App's periods. The default, `None`, keeps results forever.
+    /// idempotence key. The deletion can be late by a second, and a job can set its own time.
+    /// The jobs of an App have that App's periods. The default, `None`, keeps results forever.
     pub retention: Option<Duration>,
     /// How long to keep each dead letter. After this time, the master deletes the dead letter and
     /// its idempotence key. The default, `None`, keeps dead letters forever.
@@ -67,7 +67,7 @@ impl Default for MasterOptions {
 }
 
 impl MasterOptions {
-    /// Returns the default options for a master with the given ID. Each task gets 3 attempts.
+    /// Returns the default options for a master with the given ID. Each job gets 3 attempts.
     pub fn new(id: impl Into<String>) -> MasterOptions {
         MasterOptions {
             id: id.into(),
@@ -80,7 +80,7 @@ impl MasterOptions {
     }
 }
 
-/// A master that assigns tasks to workers while it is the leader, and stands by otherwise.
+/// A master that assigns jobs to workers while it is the leader, and stands by otherwise.
 ///
 /// Dropping the handle stops the master in the background.
 #[derive(Debug)]
@@ -144,23 +144,23 @@ impl Master {
 
     /// Answers a [`MasterEvent::Asked`] event.
     ///
-    /// `worker` must be one of the workers listed in the question. With `None`, the task waits
+    /// `worker` must be one of the workers listed in the question. With `None`, the job waits
     /// until one of those workers changes or another worker becomes eligible.
     ///
     /// It is safe to answer late. If the chosen worker has left or is at capacity, the master asks
-    /// again. If the task is no longer waiting or this master has lost leadership, the answer is
+    /// again. If the job is no longer waiting or this master has lost leadership, the answer is
     /// ignored.
-    pub fn assign(&self, task: TaskId, worker: Option<String>) {
-        self.answers.push(Answer { task, worker });
+    pub fn assign(&self, job: JobId, worker: Option<String>) {
+        self.answers.push(Answer { job, worker });
     }
 
-    /// Sets whether the master omits `Assigned` and `Completed`, which it reports for every task.
+    /// Sets whether the master omits `Assigned` and `Completed`, which it reports for every job.
     #[doc(hidden)]
-    pub fn mute_task_events(&self, is_muted: bool) {
+    pub fn mute_job_events(&self, is_muted: bool) {
         self.is_muted.store(is_muted, Ordering::Relaxed);
     }
 
-    /// Stops the master and passes leadership to the next candidate. Workers keep the tasks that
+    /// Stops the master and passes leadership to the next candidate. Workers keep the jobs that
     /// they hold. The call also succeeds if the master has already stopped because its client was
     /// closed.
     ///

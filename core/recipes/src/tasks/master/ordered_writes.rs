@@ -32,7 +32,7 @@ use crate::tasks::record::assigned_head;
 const MAX_SHARED: usize = 64;
 
 /// How long each assignment has a multi of its own after a rollback. A client that keeps claiming
-/// or cancelling the oldest tasks could otherwise make every multi fail.
+/// or cancelling the oldest jobs could otherwise make every multi fail.
 const UNSHARED_PERIOD: Duration = Duration::from_secs(1);
 
 /// An assignment that the scheduler has planned.
@@ -61,7 +61,7 @@ pub(crate) enum Fault {
 
 /// The positions of one assignment's operations, not counting those that begin every multi.
 struct Span {
-    /// The delete of the waiting task. The check of the worker precedes it, unless an earlier
+    /// The delete of the waiting job. The check of the worker precedes it, unless an earlier
     /// assignment has the same worker. The create of the assignment follows it.
     delete: usize,
     end: usize,
@@ -163,8 +163,8 @@ impl<'a> OrderedWrites<'a> {
 
     /// Adds an assignment. If it may share its multi, it can wait for [`OrderedWrites::flush`].
     ///
-    /// One multi moves the task and updates its rate limits, so a crash cannot separate them. It
-    /// fails if this master is deposed, the worker has left or the task has changed.
+    /// One multi moves the job and updates its rate limits, so a crash cannot separate them. It
+    /// fails if this master is deposed, the worker has left or the job has changed.
     pub(crate) fn assign(
         &mut self,
         creator: &Creator,
@@ -176,8 +176,7 @@ impl<'a> OrderedWrites<'a> {
             self.open.now_ms = now(self.client);
         }
         let Planned { worker, ready } = &planned;
-        let delete =
-            MultiOp::Delete { path: self.layout.task(&ready.task), version: ready.version };
+        let delete = MultiOp::Delete { path: self.layout.job(&ready.job), version: ready.version };
         let mut ops = self.creation_ops(creator, &planned);
         ops.extend(windows.iter().map(|write| self.window_op(creator, write)));
         let sizes = ops.iter().chain([&delete]).map(|op| self.client.multi_op_size(op));
@@ -186,7 +185,7 @@ impl<'a> OrderedWrites<'a> {
         let is_shared = shares_token && !bulk::is_paced(&ops) && self.may_share();
         // A worker starts the assignments of one multi in the order of their IDs.
         let last = self.open.batch.assignments.last();
-        let is_in_order = last.is_none_or(|last| last.ready.task < ready.task);
+        let is_in_order = last.is_none_or(|last| last.ready.job < ready.job);
         let fits = self.open.bytes + bytes <= bulk::batch_limit(self.client);
         if !(is_shared && is_in_order && fits) {
             self.flush();
@@ -232,7 +231,7 @@ impl<'a> OrderedWrites<'a> {
             head.scheduling.ordinary = true;
         }
         head.options.exclusive &= !is_planted(self.client, Failpoint::OutageIgnoresSuccessors);
-        creator.assignment_ops(self.layout.assignment(worker, &ready.task), &head, &ready.payload)
+        creator.assignment_ops(self.layout.assignment(worker, &ready.job), &head, &ready.payload)
     }
 
     /// Sends the assignments that are waiting for others to share their multi.
@@ -340,8 +339,8 @@ impl<'a> OrderedWrites<'a> {
             (Protocol(NodeExists), Some(key)) => AssignFailure::WindowExists(key),
             (Protocol(NoNode), Some(key)) => AssignFailure::WindowMissing(key),
             (Protocol(NoNode), _) if index < span.delete => AssignFailure::WorkerGone,
-            (Protocol(NoNode), _) if index == span.delete => AssignFailure::TaskGone,
-            (Protocol(BadVersion), _) if index == span.delete => AssignFailure::TaskChanged,
+            (Protocol(NoNode), _) if index == span.delete => AssignFailure::JobGone,
+            (Protocol(BadVersion), _) if index == span.delete => AssignFailure::JobChanged,
             (Protocol(NoNode), _) if index == span.delete + 1 => AssignFailure::ParentMissing,
             _ => rejected(error),
         };

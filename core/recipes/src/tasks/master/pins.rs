@@ -1,4 +1,4 @@
-//! The records that retention must keep, because an unfinished or a failed task needs them.
+//! The records that retention must keep, because an unfinished or a failed job needs them.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
@@ -23,11 +23,11 @@ pub(crate) struct Pins(Arc<Mutex<PinState>>);
 
 #[derive(Debug, Default)]
 struct PinState {
-    /// The inputs of the unfinished tasks.
+    /// The inputs of the unfinished jobs.
     pinned: PackedMap<CompactId>,
     /// The czxid and the inputs of each dead letter that has inputs.
     letters: PackedMap<CompactId, (i64, Box<[CompactId]>)>,
-    /// Each of those inputs, paired with each task whose dead letter needs it.
+    /// Each of those inputs, paired with each job whose dead letter needs it.
     needed_by: PackedMap<(CompactId, CompactId)>,
     /// The deferred records of each [`RecordKind`].
     deferred: [Deferred; 2],
@@ -43,30 +43,30 @@ struct Deferred {
 }
 
 impl PinState {
-    fn release(&mut self, task: CompactId) {
+    fn release(&mut self, job: CompactId) {
         for Deferred { overdue, released } in &mut self.deferred {
-            released.extend(overdue.remove(task).map(|created_ms| (created_ms, task)));
+            released.extend(overdue.remove(job).map(|created_ms| (created_ms, job)));
         }
     }
 
-    /// Returns `true` if a dead letter keeps the record of `task`, which was created at `zxid`.
+    /// Returns `true` if a dead letter keeps the record of `job`, which was created at `zxid`.
     ///
-    /// Failed tasks can need each other. In such a cycle, a dead letter does not keep a younger
+    /// Failed jobs can need each other. In such a cycle, a dead letter does not keep a younger
     /// one, so that all of them expire.
-    fn is_needed_by_letter(&self, task: CompactId, zxid: i64) -> bool {
-        let pairs = self.needed_by.keys_from((task, CompactId::LOWEST));
-        pairs.take_while(|(input, _)| *input == task).any(|(_, letter)| {
+    fn is_needed_by_letter(&self, job: CompactId, zxid: i64) -> bool {
+        let pairs = self.needed_by.keys_from((job, CompactId::LOWEST));
+        pairs.take_while(|(input, _)| *input == job).any(|(_, letter)| {
             let is_younger = self.letters.get(letter).is_some_and(|(czxid, _)| *czxid > zxid);
-            is_younger || !self.needs(task, letter)
+            is_younger || !self.needs(job, letter)
         })
     }
 
-    /// Returns `true` if the failed `task` needs `input`, directly or through other failed tasks.
-    fn needs(&self, task: CompactId, input: CompactId) -> bool {
-        let mut pending = vec![task];
+    /// Returns `true` if the failed `job` needs `input`, directly or through other failed jobs.
+    fn needs(&self, job: CompactId, input: CompactId) -> bool {
+        let mut pending = vec![job];
         let mut seen = FxHashSet::default();
-        while let Some(task) = pending.pop() {
-            let Some((_, inputs)) = self.letters.get(task) else { continue };
+        while let Some(job) = pending.pop() {
+            let Some((_, inputs)) = self.letters.get(job) else { continue };
             if inputs.contains(&input) {
                 return true;
             }
@@ -81,42 +81,42 @@ impl Pins {
         lock(&self.0)
     }
 
-    pub(super) fn pin(&self, task: CompactId) {
-        self.state().pinned.add(task);
+    pub(super) fn pin(&self, job: CompactId) {
+        self.state().pinned.add(job);
     }
 
-    pub(super) fn unpin(&self, task: CompactId) {
+    pub(super) fn unpin(&self, job: CompactId) {
         let mut state = self.state();
-        state.pinned.remove(task);
-        state.release(task);
+        state.pinned.remove(job);
+        state.release(job);
     }
 
-    /// Pins the inputs of the failed `task`, whose dead letter was created at `czxid`.
-    pub(super) fn pin_for_letter(&self, task: CompactId, czxid: i64, inputs: Vec<CompactId>) {
-        self.unpin_for_letter(task);
+    /// Pins the inputs of the failed `job`, whose dead letter was created at `czxid`.
+    pub(super) fn pin_for_letter(&self, job: CompactId, czxid: i64, inputs: Vec<CompactId>) {
+        self.unpin_for_letter(job);
         if !inputs.is_empty() {
             let mut state = self.state();
             for input in &inputs {
-                state.needed_by.add((*input, task));
+                state.needed_by.add((*input, job));
             }
-            state.letters.insert(task, (czxid, inputs.into()));
+            state.letters.insert(job, (czxid, inputs.into()));
         }
     }
 
-    pub(super) fn unpin_for_letter(&self, task: CompactId) {
+    pub(super) fn unpin_for_letter(&self, job: CompactId) {
         let mut state = self.state();
-        for input in state.letters.remove(task).unwrap_or_default().1 {
-            state.needed_by.remove((input, task));
+        for input in state.letters.remove(job).unwrap_or_default().1 {
+            state.needed_by.remove((input, job));
             state.release(input);
         }
     }
 
-    /// Publishes how far the master has read the waiting tasks.
+    /// Publishes how far the master has read the waiting jobs.
     pub(crate) fn set_read_progress(&self, read_progress: ReadProgress) {
         self.state().read_progress = read_progress;
     }
 
-    /// Waits until the master has read all tasks that it knows of now, and has pinned their inputs.
+    /// Waits until the master has read all jobs that it knows of now, and has pinned their inputs.
     pub(crate) async fn catch_up(&self) {
         let before = self.state().read_progress;
         while !self.state().read_progress.has_read(before) {
@@ -126,15 +126,15 @@ impl Pins {
 
     /// Defers a record that is due for deletion. [`Pins::take_released`] returns it once it has
     /// lost a pin, unless [`Pins::take_if_free`] has taken it back.
-    pub(crate) fn defer(&self, kind: RecordKind, task: CompactId, stat: &Stat) {
-        self.state().deferred[kind as usize].overdue.insert(task, stat.ctime);
+    pub(crate) fn defer(&self, kind: RecordKind, job: CompactId, stat: &Stat) {
+        self.state().deferred[kind as usize].overdue.insert(job, stat.ctime);
     }
 
     /// Takes a deferred record back and returns `true` if it has had no pin since it was deferred.
-    pub(crate) fn take_if_free(&self, kind: RecordKind, task: CompactId, stat: &Stat) -> bool {
+    pub(crate) fn take_if_free(&self, kind: RecordKind, job: CompactId, stat: &Stat) -> bool {
         let mut state = self.state();
-        let is_pinned = state.pinned.contains(task) || state.is_needed_by_letter(task, stat.czxid);
-        !is_pinned && state.deferred[kind as usize].overdue.remove(task).is_some()
+        let is_pinned = state.pinned.contains(job) || state.is_needed_by_letter(job, stat.czxid);
+        !is_pinned && state.deferred[kind as usize].overdue.remove(job).is_some()
     }
 
     /// Hands results that were kept for another reason back to retention, each after its creation
@@ -159,19 +159,19 @@ impl Pins {
 mod tests {
     use super::*;
 
-    /// Returns the failed tasks that retention may delete. Each has failed after the previous one.
+    /// Returns the failed jobs that retention may delete. Each has failed after the previous one.
     fn free(letters: &[(u32, &[u32])]) -> Vec<u32> {
         let id = |number: &u32| CompactId::parse(&format!("t-{number:010}")).unwrap();
         let pins = Pins::default();
-        for (czxid, (task, inputs)) in (1..).zip(letters) {
-            pins.pin_for_letter(id(task), czxid, inputs.iter().map(id).collect());
+        for (czxid, (job, inputs)) in (1..).zip(letters) {
+            pins.pin_for_letter(id(job), czxid, inputs.iter().map(id).collect());
         }
-        let free = (1..).zip(letters).filter(|&(czxid, (task, _))| {
+        let free = (1..).zip(letters).filter(|&(czxid, (job, _))| {
             let stat = Stat { czxid, ..Stat::default() };
-            pins.defer(RecordKind::Dead, id(task), &stat);
-            pins.take_if_free(RecordKind::Dead, id(task), &stat)
+            pins.defer(RecordKind::Dead, id(job), &stat);
+            pins.take_if_free(RecordKind::Dead, id(job), &stat)
         });
-        free.map(|(_, (task, _))| *task).collect()
+        free.map(|(_, (job, _))| *job).collect()
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Turns the scheduler's actions into requests to the server.
 //!
-//! Each action needs one request or a short sequence of them. A write that moves a task or deletes
+//! Each action needs one request or a short sequence of them. A write that moves a job or deletes
 //! a znode checks the master's candidate znode in the same multi.
 
 use std::pin::Pin;
@@ -35,11 +35,11 @@ use crate::tasks::operations::dead_letter::unreadable_letter_op;
 use crate::tasks::operations::job_log;
 use crate::tasks::operations::reclaim::{Keep, Reclaim, Reclaimed, vanished_failure};
 use crate::tasks::operations::settlement::{
-    AttemptFailure, commit_settlement, expire_waiting_task, is_conflict_at,
+    AttemptFailure, commit_settlement, expire_waiting_job, is_conflict_at,
 };
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId, WorkerHead, worker_head};
+use crate::tasks::record::{Cause, DeadHead, JobHead, JobId, WorkerHead, worker_head};
 
 /// The maximum number of `assign/<id>` znodes that are deleted concurrently. Vanished workers may
 /// have left thousands.
@@ -49,9 +49,9 @@ const MAX_CONCURRENT_LOOKUPS: usize = 256;
 
 /// The result of executing an action.
 pub(crate) enum Reply {
-    /// A waiting task that was read, with its generation.
-    Fetched(TaskId, u64, Result<Option<Ready>, Error>),
-    /// The headers of listed tasks, or `None` if the server has no such pages.
+    /// A waiting job that was read, with its generation.
+    Fetched(JobId, u64, Result<Option<Ready>, Error>),
+    /// The headers of listed jobs, or `None` if the server has no such pages.
     PageFetched(PageRequest, Result<Option<HeadPage>, Error>),
     /// The reply to one multi of assignments.
     Assigned {
@@ -69,7 +69,7 @@ pub(crate) enum Reply {
     },
     AssignmentRead {
         worker: String,
-        task: TaskId,
+        job: JobId,
         outcome: Result<Option<AssignmentTerms>, Error>,
     },
     StartsRead {
@@ -77,17 +77,17 @@ pub(crate) enum Reply {
         outcome: Result<FoundStarts, Error>,
     },
     DeadRead {
-        task: TaskId,
+        job: JobId,
         outcome: Result<Option<DeadHead>, Error>,
     },
     StepRun {
-        task: CompactId,
+        job: CompactId,
         outcome: Result<Finding, Error>,
     },
-    /// The result of reclaiming a task or withdrawing an offer.
+    /// The result of reclaiming a job or withdrawing an offer.
     Reclaimed {
         worker: String,
-        task: TaskId,
+        job: JobId,
         outcome: Result<Reclaimed, Error>,
     },
     /// A round trip to the server has completed. The master has therefore received every watch
@@ -110,10 +110,10 @@ impl Reply {
         }
     }
 
-    /// Returns the last task of a page that has not reached the end of its range.
-    pub(crate) fn page_continues_after(&self) -> Option<TaskId> {
+    /// Returns the last job of a page that has not reached the end of its range.
+    pub(crate) fn page_continues_after(&self) -> Option<JobId> {
         let Reply::PageFetched(_, Ok(Some(page))) = self else { return None };
-        TaskId::parse(page.continues_after()?)
+        JobId::parse(page.continues_after()?)
     }
 }
 
@@ -180,7 +180,7 @@ impl<'a> Requests<'a> {
         let request = match action {
             Action::Emit(_) | Action::Fetch(_) => return,
             Action::Assign { worker, ready, windows, precedence, shares_token } => {
-                job_log::assigning(&ready.task, &worker, &ready.head, precedence);
+                job_log::assigning(&ready.job, &worker, &ready.head, precedence);
                 let planned = Planned { worker, ready };
                 return in_flight.writes.assign(creator, planned, &windows, shares_token);
             }
@@ -190,25 +190,25 @@ impl<'a> Requests<'a> {
             Action::ReadControls => self.read_controls(),
             Action::ReadWorker { worker } => self.read_worker(worker),
             Action::SuspendWorker { worker } => self.suspend_worker(worker),
-            Action::ReadStarts { worker, tasks } => self.read_starts(worker, tasks),
-            Action::Withdraw { worker, task } => {
+            Action::ReadStarts { worker, jobs } => self.read_starts(worker, jobs),
+            Action::Withdraw { worker, job } => {
                 let failure = vanished_failure(&worker, self.max_attempts);
-                self.reclaim(worker, task, Keep::Started, failure)
+                self.reclaim(worker, job, Keep::Started, failure)
             }
-            Action::ReadAssignment { worker, task } => self.read_assignment(worker, task),
-            Action::Reclaim { worker, task } => {
+            Action::ReadAssignment { worker, job } => self.read_assignment(worker, job),
+            Action::Reclaim { worker, job } => {
                 let failure = vanished_failure(&worker, self.max_attempts);
-                self.reclaim(worker, task, Keep::Registered, failure)
+                self.reclaim(worker, job, Keep::Registered, failure)
             }
-            Action::ReclaimOverdue(Overdue { task, worker, reason }) => {
+            Action::ReclaimOverdue(Overdue { job, worker, reason }) => {
                 let failure = AttemptFailure::new(Cause::Deadline, reason, self.max_attempts);
-                self.reclaim(worker, task, Keep::Nothing, failure)
+                self.reclaim(worker, job, Keep::Nothing, failure)
             }
             Action::CheckProgress(overdue) => self.check_progress(overdue),
-            Action::Expire(expired) => self.expire_waiting_task(expired),
+            Action::Expire(expired) => self.expire_waiting_job(expired),
             Action::RunStep(step) => self.run_step(step),
-            Action::ReadDead { task } => self.read_dead(task),
-            Action::ReadOutcome { worker, task } => self.read_outcome(worker, task),
+            Action::ReadDead { job } => self.read_dead(job),
+            Action::ReadOutcome { worker, job } => self.read_outcome(worker, job),
             Action::CreateAssignmentParent { worker } => {
                 self.create_parent(creator, &self.layout.assignments(&worker))
             }
@@ -217,11 +217,11 @@ impl<'a> Requests<'a> {
         in_flight.others.push(request);
     }
 
-    /// Starts reading a waiting task of about `bytes`, unless its `record` is known. The future can
+    /// Starts reading a waiting job of about `bytes`, unless its `record` is known. The future can
     /// be dropped at any time.
     pub(crate) fn fetch(
         &self,
-        task: TaskId,
+        job: JobId,
         generation: u64,
         record: Option<(Bytes, Stat)>,
         bytes: Option<usize>,
@@ -229,36 +229,35 @@ impl<'a> Requests<'a> {
         let Requests { client, layout, check, max_attempts, .. } = self;
         let pending = match record {
             Some(record) => Either::Left(std::future::ready(Ok(record))),
-            None => Either::Right(bulk::get_estimated(client, &layout.task(&task), bytes)),
+            None => Either::Right(bulk::get_estimated(client, &layout.job(&job), bytes)),
         };
         async move {
             let read = pending.await;
-            let mut outcome =
-                decode_task(client, layout, Some(check), &task, generation, read).await;
+            let mut outcome = decode_job(client, layout, Some(check), &job, generation, read).await;
             if let Ok(Some(ready)) = &mut outcome {
                 prepare_for_assignment(client, ready, *max_attempts);
             }
-            Reply::Fetched(task, generation, outcome)
+            Reply::Fetched(job, generation, outcome)
         }
     }
 
     fn fetch_page(&self, request: PageRequest) -> Request {
         let PageRequest { first, last, whole_bytes, .. } = &request;
         let range = HeadRange::new(first.as_str(), last.as_str(), *whole_bytes);
-        let pending = read_head_page(self.client, &self.layout.tasks(), range);
+        let pending = read_head_page(self.client, &self.layout.jobs(), range);
         Box::pin(async move { Reply::PageFetched(request, pending.await) })
     }
 
-    fn read_assignment(&self, worker: String, task: TaskId) -> Request {
-        let pending = bulk::get(self.client, &self.layout.assignment(&worker, &task));
+    fn read_assignment(&self, worker: String, job: JobId) -> Request {
+        let pending = bulk::get(self.client, &self.layout.assignment(&worker, &job));
         Box::pin(async move {
             let found = none_if_missing(pending.await);
             let outcome = found.map(|found| found.and_then(|(data, _)| assignment_terms(&data)));
-            Reply::AssignmentRead { worker, task, outcome }
+            Reply::AssignmentRead { worker, job, outcome }
         })
     }
 
-    fn read_starts(&self, worker: String, tasks: Vec<TaskId>) -> Request {
+    fn read_starts(&self, worker: String, jobs: Vec<JobId>) -> Request {
         let client = self.client.clone();
         let layout = self.layout.clone();
         let starts = StartRecord::read(&client, &layout, &worker);
@@ -267,12 +266,12 @@ impl<'a> Requests<'a> {
             let outcome = async {
                 let (record, _) = starts.await?;
                 let mut czxids = Vec::new();
-                for tasks in tasks.chunks(window(&client, MAX_CONCURRENT_LOOKUPS)) {
-                    let _permits = lookups.acquire_many(tasks.len() as u32).await;
+                for jobs in jobs.chunks(window(&client, MAX_CONCURRENT_LOOKUPS)) {
+                    let _permits = lookups.acquire_many(jobs.len() as u32).await;
                     let stats =
-                        tasks.iter().map(|task| client.exists(&layout.assignment(&worker, task)));
-                    for (task, stat) in tasks.iter().zip(try_join_all(stats).await?) {
-                        czxids.extend(stat.map(|stat| (task.clone(), stat.czxid)));
+                        jobs.iter().map(|job| client.exists(&layout.assignment(&worker, job)));
+                    for (job, stat) in jobs.iter().zip(try_join_all(stats).await?) {
+                        czxids.extend(stat.map(|stat| (job.clone(), stat.czxid)));
                     }
                 }
                 Ok(FoundStarts { record, czxids })
@@ -311,13 +310,7 @@ impl<'a> Requests<'a> {
         })
     }
 
-    fn reclaim(
-        &self,
-        worker: String,
-        task: TaskId,
-        keep: Keep,
-        failure: AttemptFailure,
-    ) -> Request {
+    fn reclaim(&self, worker: String, job: JobId, keep: Keep, failure: AttemptFailure) -> Request {
         let client = self.client.clone();
         let layout = self.layout.clone();
         let guard = vec![self.check.clone()];
@@ -326,31 +319,31 @@ impl<'a> Requests<'a> {
                 client: &client,
                 layout: &layout,
                 worker: &worker,
-                task: &task,
+                job: &job,
                 guard,
                 keep,
                 failure,
             };
             let outcome = reclaim.run().await;
-            Reply::Reclaimed { worker, task, outcome }
+            Reply::Reclaimed { worker, job, outcome }
         })
     }
 
     fn check_progress(&self, overdue: Overdue) -> Request {
-        let pending = self.client.exists(&self.layout.assignment(&overdue.worker, &overdue.task));
+        let pending = self.client.exists(&self.layout.assignment(&overdue.worker, &overdue.job));
         Box::pin(
             async move { Reply::ProgressChecked { outcome: pending.await.map(drop), overdue } },
         )
     }
 
-    fn expire_waiting_task(&self, expired: Expired) -> Request {
+    fn expire_waiting_job(&self, expired: Expired) -> Request {
         let client = self.client.clone();
         let layout = self.layout.clone();
         let check = Some(self.check.clone());
         Box::pin(async move {
-            // We return no event here, because the watch will report that the task was deleted.
+            // We return no event here, because the watch will report that the job was deleted.
             Reply::Event(
-                expire_waiting_task(&client, &layout, check, &expired.task, expired.version)
+                expire_waiting_job(&client, &layout, check, &expired.job, expired.version)
                     .await
                     .map(|()| None),
             )
@@ -361,9 +354,7 @@ impl<'a> Requests<'a> {
         let client = self.client.clone();
         let layout = self.layout.clone();
         let runner = StepRunner { client, layout, check: Some(self.check.clone()) };
-        Box::pin(
-            async move { Reply::StepRun { task: step.task, outcome: runner.run(&step).await } },
-        )
+        Box::pin(async move { Reply::StepRun { job: step.job, outcome: runner.run(&step).await } })
     }
 
     fn read_controls(&self) -> Request {
@@ -381,25 +372,25 @@ impl<'a> Requests<'a> {
         })
     }
 
-    fn read_dead(&self, task: TaskId) -> Request {
-        let pending = bulk::get(self.client, &self.layout.dead_letter(&task));
+    fn read_dead(&self, job: JobId) -> Request {
+        let pending = bulk::get(self.client, &self.layout.dead_letter(&job));
         Box::pin(async move {
             let dead = none_if_missing(pending.await);
             let outcome = dead.map(|found| found.map(|(data, _)| dead_head(&data)));
-            Reply::DeadRead { task, outcome }
+            Reply::DeadRead { job, outcome }
         })
     }
 
-    fn read_outcome(&self, worker: String, task: TaskId) -> Request {
-        let result = self.client.exists(&self.layout.result(&task));
-        let dead = bulk::get(self.client, &self.layout.dead_letter(&task));
+    fn read_outcome(&self, worker: String, job: JobId) -> Request {
+        let result = self.client.exists(&self.layout.result(&job));
+        let dead = bulk::get(self.client, &self.layout.dead_letter(&job));
         Box::pin(async move {
             let event = async {
                 if result.await?.is_some() {
-                    return Ok(Some(MasterEvent::Completed { task, worker }));
+                    return Ok(Some(MasterEvent::Completed { task: job, worker }));
                 }
                 let reason = none_if_missing(dead.await)?.map(|(data, _)| dead_head(&data).reason);
-                Ok(reason.map(|reason| MasterEvent::Dead { task, reason }))
+                Ok(reason.map(|reason| MasterEvent::Dead { task: job, reason }))
             };
             Reply::Event(event.await)
         })
@@ -451,7 +442,7 @@ impl<'a> Requests<'a> {
     }
 }
 
-/// Applies the master's rules to a task that it has just read.
+/// Applies the master's rules to a job that it has just read.
 pub(super) fn prepare_for_assignment(client: &Client, ready: &mut Ready, max_attempts: u32) {
     ready.limit.clone_from(&ready.head.options.key_limit);
     ready.head.options.max_attempts.get_or_insert(max_attempts);
@@ -463,28 +454,28 @@ pub(super) fn prepare_for_assignment(client: &Client, ready: &mut Ready, max_att
     ready.delay_if_returned();
 }
 
-/// Decodes the outcome of reading a waiting task.
+/// Decodes the outcome of reading a waiting job.
 ///
-/// Returns `None` if the task is gone or its record is invalid. An invalid record becomes a dead
+/// Returns `None` if the job is gone or its record is invalid. An invalid record becomes a dead
 /// letter, in a multi that begins with `check`.
-pub(crate) async fn decode_task(
+pub(crate) async fn decode_job(
     client: &Client,
     layout: &Layout,
     check: Option<&MultiOp>,
-    task: &TaskId,
+    job: &JobId,
     generation: u64,
     read: Result<(Bytes, Stat), Error>,
 ) -> Result<Option<Ready>, Error> {
     let Some((data, stat)) = none_if_missing(read)? else { return Ok(None) };
-    let reason = match decode_ready(client, task, generation, &data, &stat) {
+    let reason = match decode_ready(client, job, generation, &data, &stat) {
         Ok(ready) => return Ok(Some(ready)),
         Err(reason) => reason,
     };
-    let delete = MultiOp::Delete { path: layout.task(task), version: stat.version };
+    let delete = MultiOp::Delete { path: layout.job(job), version: stat.version };
     let creator = Box::pin(layout.creator(client)).await?;
-    let dead = unreadable_letter_op(&creator, client, layout, task, &data, reason);
+    let dead = unreadable_letter_op(&creator, client, layout, job, &data, reason);
     let ops = check.cloned().into_iter().chain([delete, dead]).collect();
-    Box::pin(commit_settlement(client, layout, task, ops)).await.map(|_| None)
+    Box::pin(commit_settlement(client, layout, job, ops)).await.map(|_| None)
 }
 
 /// Returns `true` if a multi failed because the master lost leadership. The leadership check is
@@ -495,7 +486,7 @@ pub(crate) fn is_deposed(error: &Error) -> bool {
 
 /// Decodes the terms of an assignment. Returns `None` if the data is not a valid record.
 pub(crate) fn assignment_terms(data: &Bytes) -> Option<AssignmentTerms> {
-    decode::<TaskHead>(data).ok().map(|(head, _)| AssignmentTerms::from(&head))
+    decode::<JobHead>(data).ok().map(|(head, _)| AssignmentTerms::from(&head))
 }
 
 fn dead_head(data: &Bytes) -> DeadHead {

@@ -3,7 +3,7 @@
 //! The scheduler performs no I/O. It consumes watch events and replies, and produces actions for
 //! the leader loop to execute.
 //!
-//! The scheduler relies on watch events to learn where each task is. The leader loop always
+//! The scheduler relies on watch events to learn where each job is. The leader loop always
 //! delivers a reply after the watch events that preceded it. The scheduler therefore only uses a
 //! reply to finish an operation that this master started.
 
@@ -23,21 +23,21 @@ use self::owners::Owners;
 pub(crate) use self::scan::{FoundAssignment, ListedAssignment, QueueSnapshot};
 use crate::tasks::layout::QueueNode;
 use crate::tasks::master::assignment_request::AssignmentRequests;
-use crate::tasks::master::backlog::unknown::UnknownFunctions;
+use crate::tasks::master::backlog::unknown::UnknownTasks;
 use crate::tasks::master::backlog::{Backlog, ReadProgress, Ready, Selection};
 use crate::tasks::master::event::MasterEvent;
-use crate::tasks::master::functions::FunctionControls;
+use crate::tasks::master::functions::TaskControls;
 use crate::tasks::master::graph::Graph;
 use crate::tasks::master::limiter::{Limiter, WindowWrite};
 use crate::tasks::master::workers::{AssignmentTerms, Workers};
 use crate::tasks::model::deadlines::{Deadlines, FoundStarts, OfferWait, Overdue, TimeLimits};
 use crate::tasks::model::delays::ClockReading;
 use crate::tasks::operations::controls::Controls;
-use crate::tasks::record::{Cause, DeadHead, TaskId, WorkerHead};
+use crate::tasks::record::{Cause, DeadHead, JobId, WorkerHead};
 
-/// The maximum number of waiting tasks that are read concurrently.
+/// The maximum number of waiting jobs that are read concurrently.
 const FETCH_WINDOW: usize = 512;
-/// The maximum total size of cached task records, in bytes. For other tasks, only the scheduling
+/// The maximum total size of cached job records, in bytes. For other jobs, only the scheduling
 /// data is kept.
 const READY_BYTES: usize = 16 << 20;
 
@@ -47,7 +47,7 @@ const WINDOWS_PER_WRITE: usize = 64;
 /// The base delay before retrying an assignment or a reclaim that the server rejected.
 const REJECTION_DELAY: Duration = Duration::from_secs(5);
 
-/// The state machine that tracks tasks and workers and decides on assignments.
+/// The state machine that tracks jobs and workers and decides on assignments.
 #[derive(Debug)]
 pub(crate) struct Scheduler {
     /// The current time, as last set by the leader loop.
@@ -57,33 +57,33 @@ pub(crate) struct Scheduler {
     selection: Option<Box<Selection>>,
     pub(crate) graph: Graph,
     workers: Workers,
-    functions: FunctionControls,
-    /// Whether the workers' abilities or the held functions have changed since the last plan.
+    tasks: TaskControls,
+    /// Whether the workers' abilities or the held tasks have changed since the last plan.
     has_service_changed: bool,
     limiter: Limiter,
     deadlines: Deadlines,
     /// The time from which the master has missed events, once it has lost its connection.
     disconnected_at: Option<Instant>,
-    /// The tasks that must be read before any is assigned, and the deadline for reading them. This
+    /// The jobs that must be read before any is assigned, and the deadline for reading them. This
     /// is `None` while the queue is paused or has no workers.
     ranking: Option<(ReadProgress, Instant)>,
-    /// The time at which to plan again, if a time limit holds back a task.
+    /// The time at which to plan again, if a time limit holds back a job.
     replan_at: Option<Instant>,
     is_paused: bool,
     /// Whether assignments must wait, because they would overtake those that are being rolled back.
     pub(crate) awaits_rollback: bool,
-    /// Whether to omit the events that would be reported for every task.
+    /// Whether to omit the events that would be reported for every job.
     pub(crate) is_muted: bool,
-    unknown_functions: UnknownFunctions,
+    unknown_tasks: UnknownTasks,
     owners: Owners,
     /// The assignments of vanished workers that have not been reclaimed yet.
-    orphans: BTreeSet<(String, TaskId)>,
+    orphans: BTreeSet<(String, JobId)>,
     /// The orphaned assignments that we failed to reclaim, ordered by the time of the next retry.
-    reclaim_retries: BTreeSet<(Instant, String, TaskId)>,
+    reclaim_retries: BTreeSet<(Instant, String, JobId)>,
     rejections: Rejections,
-    /// The tasks whose outcome we are currently reading. We ignore watch events for their results
+    /// The jobs whose outcome we are currently reading. We ignore watch events for their results
     /// and dead letters, to avoid reporting an outcome twice.
-    pending_outcomes: BTreeSet<TaskId>,
+    pending_outcomes: BTreeSet<JobId>,
     requests: AssignmentRequests,
 }
 
@@ -98,8 +98,8 @@ impl Rejections {
     /// Records a rejected assignment, and suspends all assignments for an exponentially growing
     /// delay.
     ///
-    /// We suspend them all because the cause of the rejection may affect every task. The rejected
-    /// task itself is postponed for much longer, so that other tasks are tried first.
+    /// We suspend them all because the cause of the rejection may affect every job. The rejected
+    /// job itself is postponed for much longer, so that other jobs are tried first.
     fn record(&mut self, now: Instant) {
         if self.has_elapsed(now) {
             self.until = Some(now + Duration::from_millis(10 << self.count.min(5)));
@@ -121,7 +121,7 @@ impl Scheduler {
             selection: None,
             graph: Graph::default(),
             workers: Workers::default(),
-            functions: FunctionControls::default(),
+            tasks: TaskControls::default(),
             has_service_changed: true,
             limiter: Limiter::new(now),
             deadlines: Deadlines::default(),
@@ -131,7 +131,7 @@ impl Scheduler {
             is_paused: false,
             awaits_rollback: false,
             is_muted: false,
-            unknown_functions: UnknownFunctions::default(),
+            unknown_tasks: UnknownTasks::default(),
             owners: Owners::default(),
             orphans: BTreeSet::new(),
             reclaim_retries: BTreeSet::new(),
@@ -155,7 +155,7 @@ impl Scheduler {
         );
 
         for overdue in self.deadlines.tick(self.now) {
-            if self.deadlines.missed_heartbeat(&overdue.task) {
+            if self.deadlines.missed_heartbeat(&overdue.job) {
                 out.push(Action::CheckProgress(overdue));
             } else {
                 self.revoke(overdue, out);
@@ -163,28 +163,28 @@ impl Scheduler {
         }
 
         while self.reclaim_retries.first().is_some_and(|(at, ..)| *at <= self.now) {
-            let Some((_, worker, task)) = self.reclaim_retries.pop_first() else { break };
-            if self.orphans.contains(&(worker.clone(), task.clone())) {
-                out.push(Action::Reclaim { worker, task });
+            let Some((_, worker, job)) = self.reclaim_retries.pop_first() else { break };
+            if self.orphans.contains(&(worker.clone(), job.clone())) {
+                out.push(Action::Reclaim { worker, job });
             }
         }
     }
 
     /// Handles the watch event for a progress report.
-    pub(crate) fn on_progress(&mut self, task: &TaskId, zxid: i64) {
-        self.deadlines.heartbeat(task, zxid, self.now);
+    pub(crate) fn on_progress(&mut self, job: &JobId, zxid: i64) {
+        self.deadlines.heartbeat(job, zxid, self.now);
     }
 
-    /// Reclaims a task that missed its heartbeat deadline, unless the task has reported progress in
+    /// Reclaims a job that missed its heartbeat deadline, unless the job has reported progress in
     /// the meantime. The caller must first deliver all watch events that precede the deadline.
     pub(crate) fn on_progress_checked(&mut self, overdue: Overdue, out: &mut Vec<Action>) {
-        if self.deadlines.missed_heartbeat(&overdue.task) {
+        if self.deadlines.missed_heartbeat(&overdue.job) {
             self.revoke(overdue, out);
         }
     }
 
     fn revoke(&mut self, overdue: Overdue, out: &mut Vec<Action>) {
-        self.limiter.on_revoked(&overdue.task);
+        self.limiter.on_revoked(&overdue.job);
         out.push(Action::ReclaimOverdue(overdue));
     }
 
@@ -193,11 +193,11 @@ impl Scheduler {
         let rejected = self.rejections.until.filter(|until| *until > self.now);
         let orphan = self.reclaim_retries.first().map(|(at, ..)| *at);
         let timers = [self.backlog.next_timer(), self.deadlines.next_timer(), rejected, orphan];
-        let more = [self.limiter.next_timer(), self.replan_at, self.unknown_functions.next_timer()];
+        let more = [self.limiter.next_timer(), self.replan_at, self.unknown_tasks.next_timer()];
         timers.into_iter().chain(more).chain([self.graph.next_timer()]).flatten().min()
     }
 
-    /// Returns `true` if a task waits for a time on the servers' clock.
+    /// Returns `true` if a job waits for a time on the servers' clock.
     pub(crate) fn needs_clock(&self) -> bool {
         self.backlog.needs_clock()
     }
@@ -206,60 +206,60 @@ impl Scheduler {
         self.backlog.follow_clock(reading);
     }
 
-    fn enqueue(&mut self, task: TaskId) {
-        self.pending_outcomes.remove(&task);
-        self.owners.remove_former(&task);
-        self.limiter.on_returned(&task);
-        self.backlog.insert(task, Some(self.now));
+    fn enqueue(&mut self, job: JobId) {
+        self.pending_outcomes.remove(&job);
+        self.owners.remove_former(&job);
+        self.limiter.on_returned(&job);
+        self.backlog.insert(job, Some(self.now));
     }
 
     /// Starts the timer of an assignment that was created `age` ago.
-    fn track(&mut self, worker: &str, task: &TaskId, terms: &AssignmentTerms, age: Duration) {
+    fn track(&mut self, worker: &str, job: &JobId, terms: &AssignmentTerms, age: Duration) {
         let Some(state) = self.workers.states.get_mut(worker) else { return };
-        state.occupy(task, terms, self.now);
+        state.occupy(job, terms, self.now);
         let limits = TimeLimits::new(terms.timeouts, terms.number, state.isolates());
 
         if terms.is_ordinary {
-            self.deadlines.await_start(task, worker, limits, age, self.now);
+            self.deadlines.await_start(job, worker, limits, age, self.now);
         } else if terms.is_offer {
-            let check_delay = self.limiter.start_check_delay(task);
+            let check_delay = self.limiter.start_check_delay(job);
             let wait = OfferWait { check_delay, transfer_time: state.downloads.transfer_time() };
-            self.deadlines.offer(task, worker, limits, age, wait, self.now);
-            if state.downloads.contains(task) {
-                self.deadlines.watch(task, worker);
+            self.deadlines.offer(job, worker, limits, age, wait, self.now);
+            if state.downloads.contains(job) {
+                self.deadlines.watch(job, worker);
             }
         } else {
-            // A claimed task counts as started.
-            state.downloads.remove(task);
-            self.limiter.on_started(task, self.now);
-            self.deadlines.start(task, worker, limits, age, self.now);
+            // A claimed job counts as started.
+            state.downloads.remove(job);
+            self.limiter.on_started(job, self.now);
+            self.deadlines.start(job, worker, limits, age, self.now);
         }
     }
 
-    fn is_owner(&self, worker: &str, task: &TaskId) -> bool {
-        self.owners.current(task) == Some(worker)
+    fn is_owner(&self, worker: &str, job: &JobId) -> bool {
+        self.owners.current(job) == Some(worker)
     }
 
-    /// Stops tracking a finished task, and returns the worker that held it.
-    fn finish(&mut self, task: &TaskId) -> Option<String> {
-        self.deadlines.remove(task);
-        self.owners.remove(task)
+    /// Stops tracking a finished job, and returns the worker that held it.
+    fn finish(&mut self, job: &JobId) -> Option<String> {
+        self.deadlines.remove(job);
+        self.owners.remove(job)
     }
 
-    fn record_owner(&mut self, worker: String, task: TaskId) {
+    fn record_owner(&mut self, worker: String, job: JobId) {
         if let Some(state) = self.workers.states.get_mut(&worker) {
-            state.pending.remove(&task);
-            state.assigned.insert(task.clone());
+            state.pending.remove(&job);
+            state.assigned.insert(job.clone());
         }
-        self.owners.insert(task, worker);
+        self.owners.insert(job, worker);
     }
 
-    fn add_orphan(&mut self, worker: String, task: TaskId, out: &mut Vec<Action>) {
-        self.owners.remove(&task);
-        self.deadlines.remove(&task);
-        self.limiter.on_revoked(&task);
-        if self.orphans.insert((worker.clone(), task.clone())) {
-            out.push(Action::Reclaim { worker, task });
+    fn add_orphan(&mut self, worker: String, job: JobId, out: &mut Vec<Action>) {
+        self.owners.remove(&job);
+        self.deadlines.remove(&job);
+        self.limiter.on_revoked(&job);
+        if self.orphans.insert((worker.clone(), job.clone())) {
+            out.push(Action::Reclaim { worker, job });
         }
     }
 
@@ -281,32 +281,30 @@ impl Scheduler {
                 self.deadlines.mark_outdated(&worker);
             }
             (QueueNode::Worker(worker), EventKind::Deleted) => self.worker_left(worker, out),
-            (QueueNode::Task(task), EventKind::Created | EventKind::DataChanged) => {
-                self.enqueue(task)
+            (QueueNode::Job(job), EventKind::Created | EventKind::DataChanged) => self.enqueue(job),
+            (QueueNode::Job(job), EventKind::Deleted) => self.backlog.remove(&job),
+            (QueueNode::Assignment(worker, job), EventKind::Created) => {
+                self.on_assignment_created(worker, job, out);
             }
-            (QueueNode::Task(task), EventKind::Deleted) => self.backlog.remove(&task),
-            (QueueNode::Assignment(worker, task), EventKind::Created) => {
-                self.on_assignment_created(worker, task, out);
+            (QueueNode::Assignment(worker, job), EventKind::Deleted) => {
+                self.end_assignment(&worker, &job);
+                self.on_assignment_deleted(worker, job, out);
             }
-            (QueueNode::Assignment(worker, task), EventKind::Deleted) => {
-                self.end_assignment(&worker, &task);
-                self.on_assignment_deleted(worker, task, out);
-            }
-            (QueueNode::Result(task), EventKind::Created) => {
-                self.limiter.on_completed(&task, self.now);
-                let worker = self.finish(&task).unwrap_or_default();
+            (QueueNode::Result(job), EventKind::Created) => {
+                self.limiter.on_completed(&job, self.now);
+                let worker = self.finish(&job).unwrap_or_default();
                 if let Some(state) = self.workers.states.get_mut(&worker) {
                     state.throttle.record_success();
                 }
-                if !self.pending_outcomes.remove(&task) && !self.is_muted {
-                    out.push(Action::Emit(MasterEvent::Completed { task, worker }));
+                if !self.pending_outcomes.remove(&job) && !self.is_muted {
+                    out.push(Action::Emit(MasterEvent::Completed { task: job, worker }));
                 }
             }
-            (QueueNode::Dead(task), EventKind::Created) => {
-                self.limiter.on_dead_letter(&task);
-                self.finish(&task);
-                if !self.pending_outcomes.remove(&task) {
-                    out.push(Action::ReadDead { task });
+            (QueueNode::Dead(job), EventKind::Created) => {
+                self.limiter.on_dead_letter(&job);
+                self.finish(&job);
+                if !self.pending_outcomes.remove(&job) {
+                    out.push(Action::ReadDead { job });
                 }
             }
             (QueueNode::Paused, EventKind::Created) => {
@@ -314,8 +312,8 @@ impl Scheduler {
                 self.ranking = None;
             }
             (QueueNode::Paused, EventKind::Deleted) => self.is_paused = false,
-            (QueueNode::Function(name), _) => {
-                self.functions.on_changed(name);
+            (QueueNode::Control(name), _) => {
+                self.tasks.on_changed(name);
                 self.has_service_changed = true;
             }
             _ => {}
@@ -323,83 +321,78 @@ impl Scheduler {
     }
 
     /// Frees what a deleted assignment occupied.
-    fn end_assignment(&mut self, worker: &str, task: &TaskId) {
+    fn end_assignment(&mut self, worker: &str, job: &JobId) {
         let mut is_assigned_again = false;
         if let Some(state) = self.workers.states.get_mut(worker) {
-            state.assigned.remove(task);
-            state.vacate(task);
-            is_assigned_again = state.pending.contains_key(task);
+            state.assigned.remove(job);
+            state.vacate(job);
+            is_assigned_again = state.pending.contains_key(job);
         }
         if !is_assigned_again {
-            self.limiter.on_assignment_deleted(task, worker, self.now);
+            self.limiter.on_assignment_deleted(job, worker, self.now);
         }
-        if self.is_owner(worker, task) {
-            self.deadlines.remove(task);
-            if self.backlog.contains(task) {
-                self.owners.remove(task);
+        if self.is_owner(worker, job) {
+            self.deadlines.remove(job);
+            if self.backlog.contains(job) {
+                self.owners.remove(job);
             } else {
-                self.owners.set_former(task);
+                self.owners.set_former(job);
             }
         }
     }
 
-    fn on_assignment_created(&mut self, worker: String, task: TaskId, out: &mut Vec<Action>) {
+    fn on_assignment_created(&mut self, worker: String, job: JobId, out: &mut Vec<Action>) {
         let Some(state) = self.workers.states.get(&worker) else {
-            // The task was assigned manually, or claimed by a worker that has since left.
-            self.add_orphan(worker, task, out);
+            // The job was assigned manually, or claimed by a worker that has since left.
+            self.add_orphan(worker, job, out);
             return;
         };
-        let terms = state.pending.get(&task).cloned();
+        let terms = state.pending.get(&job).cloned();
         if let Some(terms) = &terms {
-            self.track(&worker, &task, terms, Duration::ZERO);
+            self.track(&worker, &job, terms, Duration::ZERO);
         }
 
         // The scan may have reported this assignment already.
-        if !self.is_owner(&worker, &task) {
+        if !self.is_owner(&worker, &job) {
             if terms.is_none() {
-                out.push(Action::ReadAssignment { worker: worker.clone(), task: task.clone() });
+                out.push(Action::ReadAssignment { worker: worker.clone(), job: job.clone() });
             }
             if !self.is_muted {
-                let task = task.clone();
+                let job = job.clone();
                 let worker = worker.clone();
-                out.push(Action::Emit(MasterEvent::Assigned { task, worker }));
+                out.push(Action::Emit(MasterEvent::Assigned { task: job, worker }));
             }
         }
-        self.record_owner(worker, task);
+        self.record_owner(worker, job);
     }
 
     /// Starts tracking an assignment that this master did not create.
-    pub(crate) fn on_assignment_read(
-        &mut self,
-        worker: &str,
-        task: &TaskId,
-        terms: AssignmentTerms,
-    ) {
-        if self.is_owner(worker, task) {
-            self.adopt(task, worker, &terms, true);
-            self.graph.on_assigned(task, &terms.links, self.now);
-            self.track(worker, task, &terms, Duration::ZERO);
+    pub(crate) fn on_assignment_read(&mut self, worker: &str, job: &JobId, terms: AssignmentTerms) {
+        if self.is_owner(worker, job) {
+            self.adopt(job, worker, &terms, true);
+            self.graph.on_assigned(job, &terms.links, self.now);
+            self.track(worker, job, &terms, Duration::ZERO);
             self.deadlines.mark_outdated(worker);
         }
     }
 
     /// Counts an assignment that this scheduler did not send against its limits.
-    fn adopt(&mut self, task: &TaskId, worker: &str, terms: &AssignmentTerms, is_offer: bool) {
-        for limit in terms.key_limit.iter().chain(self.functions.limit(&terms.function)) {
-            self.limiter.adopt(task, 0, worker, limit, is_offer);
+    fn adopt(&mut self, job: &JobId, worker: &str, terms: &AssignmentTerms, is_offer: bool) {
+        for limit in terms.key_limit.iter().chain(self.tasks.limit(&terms.task)) {
+            self.limiter.adopt(job, 0, worker, limit, is_offer);
         }
     }
 
-    /// Applies the controls of the functions. The tasks that workers already hold count towards a
+    /// Applies the controls of the tasks. The jobs that workers already hold count towards a
     /// new `max_running`.
     pub(crate) fn on_controls_read(&mut self, controls: Controls) {
-        self.functions.finish_read(controls);
+        self.tasks.finish_read(controls);
         self.has_service_changed = true;
         for (worker, state) in &self.workers.states {
-            for (task, function) in &state.functions {
-                let Some(limit) = self.functions.limit(function) else { continue };
-                let generation = state.pending.get(task).map_or(0, |terms| terms.generation);
-                self.limiter.adopt(task, generation, worker, limit, false);
+            for (job, task) in &state.tasks {
+                let Some(limit) = self.tasks.limit(task) else { continue };
+                let generation = state.pending.get(job).map_or(0, |terms| terms.generation);
+                self.limiter.adopt(job, generation, worker, limit, false);
             }
         }
     }
@@ -413,22 +406,26 @@ impl Scheduler {
         out: &mut Vec<Action>,
     ) {
         let (started, mut overdue) = self.deadlines.finish_read(worker, found, self.now);
-        for task in &started {
-            self.limiter.on_started(task, self.now);
+        for job in &started {
+            self.limiter.on_started(job, self.now);
         }
         if let Some(state) = self.workers.states.get_mut(worker) {
-            for task in &started {
-                state.downloads.remove(task);
+            for job in &started {
+                state.downloads.remove(job);
             }
         }
 
-        overdue.retain(|task| self.is_owner(worker, task));
+        overdue.retain(|job| self.is_owner(worker, job));
         if !overdue.is_empty() {
-            let tasks = overdue.len();
-            tracing::warn!(worker, tasks, "a worker does not start its tasks; withdrawing them");
+            let jobs = overdue.len();
+            tracing::warn!(
+                worker,
+                tasks = jobs,
+                "a worker does not start its tasks; withdrawing them"
+            );
             self.expect_worker_read(worker);
             out.push(Action::SuspendWorker { worker: worker.to_owned() });
-            let withdraw = |task| Action::Withdraw { worker: worker.to_owned(), task };
+            let withdraw = |job| Action::Withdraw { worker: worker.to_owned(), job };
             out.extend(overdue.into_iter().map(withdraw));
         }
     }
@@ -449,23 +446,23 @@ impl Scheduler {
         self.limiter.on_worker_left(&worker, self.now);
         out.push(Action::Emit(MasterEvent::WorkerLeft { worker: worker.clone() }));
 
-        let mut tasks: Vec<TaskId> = state.assigned.into_iter().collect();
-        tasks.sort_unstable();
-        if tasks.is_empty() {
+        let mut jobs: Vec<JobId> = state.assigned.into_iter().collect();
+        jobs.sort_unstable();
+        if jobs.is_empty() {
             out.push(Action::DeleteAssignmentParents { workers: vec![worker] });
             return;
         }
-        for task in tasks {
-            self.add_orphan(worker.clone(), task, out);
+        for job in jobs {
+            self.add_orphan(worker.clone(), job, out);
         }
     }
 
     /// Handles the deletion of an assignment.
     ///
     /// If this was the last assignment of a vanished worker, we also delete the worker's
-    /// `assign/<id>` znode. Otherwise, every search for a task would have to read that znode.
-    fn on_assignment_deleted(&mut self, worker: String, task: TaskId, out: &mut Vec<Action>) {
-        let orphan = (worker, task);
+    /// `assign/<id>` znode. Otherwise, every search for a job would have to read that znode.
+    fn on_assignment_deleted(&mut self, worker: String, job: JobId, out: &mut Vec<Action>) {
+        let orphan = (worker, job);
         if !self.orphans.remove(&orphan) || self.workers.states.contains_key(&orphan.0) {
             return;
         }
@@ -498,25 +495,25 @@ impl Scheduler {
         }
     }
 
-    /// Records the result of reading a task. `ready` is `None` if the task no longer exists or must
+    /// Records the result of reading a job. `ready` is `None` if the job no longer exists or must
     /// be skipped.
-    pub(crate) fn on_task_read(&mut self, task: &TaskId, generation: u64, ready: Option<Ready>) {
+    pub(crate) fn on_job_read(&mut self, job: &JobId, generation: u64, ready: Option<Ready>) {
         if let Some(Ready { head, .. }) = &ready
-            && self.backlog.is_new_arrival(task, generation)
+            && self.backlog.is_new_arrival(job, generation)
         {
             if head.has_just_failed() {
                 self.on_attempt_failed(&head.scheduling.last_worker);
             } else if head.scheduling.unstarted {
-                self.on_withdrawn(task);
+                self.on_withdrawn(job);
             }
         }
-        self.graph.on_task_read(&mut self.backlog, task, generation, ready, self.now);
+        self.graph.on_job_read(&mut self.backlog, job, generation, ready, self.now);
     }
 
     /// Handles a new dead letter.
-    pub(crate) fn on_dead_letter_read(&mut self, task: &TaskId, letter: &DeadHead) {
+    pub(crate) fn on_dead_letter_read(&mut self, job: &JobId, letter: &DeadHead) {
         if letter.cause == Cause::Failed || letter.stopped {
-            self.limiter.on_handler_ended(task);
+            self.limiter.on_handler_ended(job);
         }
         if matches!(letter.cause, Cause::Failed | Cause::Deadline) {
             self.on_attempt_failed(&letter.worker);
@@ -543,30 +540,30 @@ impl Scheduler {
         out: &mut Vec<Action>,
     ) {
         if let Some(state) = self.workers.states.get_mut(worker)
-            && state.pending.contains_key(&ready.task)
+            && state.pending.contains_key(&ready.job)
         {
             if failure.is_none() {
                 // Apache ZooKeeper before 3.6 sends the watch event after the reply. We record the
-                // assignment without waiting for the event. Otherwise, the task would briefly not
+                // assignment without waiting for the event. Otherwise, the job would briefly not
                 // count against the worker's capacity.
-                self.on_assignment_created(worker.to_owned(), ready.task.clone(), out);
+                self.on_assignment_created(worker.to_owned(), ready.job.clone(), out);
             } else {
-                state.pending.remove(&ready.task);
-                state.vacate(&ready.task);
+                state.pending.remove(&ready.job);
+                state.vacate(&ready.job);
             }
         }
 
         match &failure {
             None => {
                 self.rejections = Rejections::default();
-                let function = ready.head.options.needs.function();
-                for limit in ready.limit.iter().chain(self.functions.limit(function)) {
+                let task = ready.head.options.needs.task();
+                for limit in ready.limit.iter().chain(self.tasks.limit(task)) {
                     self.limiter.on_assigned(limit, ready.generation);
                 }
             }
             Some(failure) => {
                 self.limiter.cancel(
-                    &ready.task,
+                    &ready.job,
                     ready.generation,
                     |key| failure.has_window(key),
                     self.now,
@@ -574,14 +571,14 @@ impl Scheduler {
             }
         }
 
-        // Events are applied before replies, so the task may already have left the backlog or have
+        // Events are applied before replies, so the job may already have left the backlog or have
         // returned to it. This reply says nothing about a later generation.
-        if !self.backlog.is_current(&ready.task, ready.generation) {
+        if !self.backlog.is_current(&ready.job, ready.generation) {
             return;
         }
         match failure {
-            None | Some(AssignFailure::TaskGone) => self.backlog.remove(&ready.task),
-            Some(AssignFailure::TaskChanged) => self.enqueue(ready.task),
+            None | Some(AssignFailure::JobGone) => self.backlog.remove(&ready.job),
+            Some(AssignFailure::JobChanged) => self.enqueue(ready.job),
             Some(AssignFailure::ParentMissing) => {
                 out.push(Action::CreateAssignmentParent { worker: worker.to_owned() });
                 self.backlog.put_back(ready);
@@ -602,14 +599,14 @@ impl Scheduler {
             Some(AssignFailure::Rejected) => {
                 self.rejections.record(self.now);
                 let wait = REJECTION_DELAY * self.rejections.count.min(12);
-                self.backlog.postpone(&ready.task, self.now + wait);
+                self.backlog.postpone(&ready.job, self.now + wait);
             }
         }
     }
 
     /// Handles an offer that has returned to the queue without being started.
-    pub(crate) fn on_withdrawn(&mut self, task: &TaskId) {
-        self.limiter.on_withdrawn(task, self.now);
+    pub(crate) fn on_withdrawn(&mut self, job: &JobId) {
+        self.limiter.on_withdrawn(job, self.now);
     }
 
     /// Schedules another try of writes whose multi was rejected because of another write.
@@ -618,20 +615,20 @@ impl Scheduler {
     }
 
     /// Schedules another try after the server rejected a reclaim.
-    pub(crate) fn on_reclaim_rejected(&mut self, worker: String, task: TaskId) {
-        self.reclaim_retries.insert((self.now + REJECTION_DELAY, worker, task));
+    pub(crate) fn on_reclaim_rejected(&mut self, worker: String, job: JobId) {
+        self.reclaim_retries.insert((self.now + REJECTION_DELAY, worker, job));
     }
 
     /// Restores an assignment that turned out to belong to a live worker.
-    pub(crate) fn restore_assignment(&mut self, worker: String, task: TaskId) {
-        if self.orphans.remove(&(worker.clone(), task.clone())) {
-            self.record_owner(worker, task);
+    pub(crate) fn restore_assignment(&mut self, worker: String, job: JobId) {
+        if self.orphans.remove(&(worker.clone(), job.clone())) {
+            self.record_owner(worker, job);
         }
     }
 
-    /// Records the worker that the application chose for a task. `None` leaves the task waiting.
-    pub(crate) fn on_answer(&mut self, task: &TaskId, worker: Option<String>) {
-        self.requests.answer(task, worker);
+    /// Records the worker that the application chose for a job. `None` leaves the job waiting.
+    pub(crate) fn on_answer(&mut self, job: &JobId, worker: Option<String>) {
+        self.requests.answer(job, worker);
     }
 }
 

@@ -1,4 +1,4 @@
-//! Submits scheduled tasks when they are due. This runs in the leading master.
+//! Submits scheduled jobs when they are due. This runs in the leading master.
 
 mod clock_steps;
 pub(crate) mod set_back;
@@ -28,9 +28,9 @@ use crate::tasks::model::schedule::due::Plan;
 use crate::tasks::model::schedule::record::ScheduleRecord;
 use crate::tasks::operations::clock::poller::ClockPoller;
 use crate::tasks::operations::clock::{now, refresh_server_time};
-use crate::tasks::operations::overlap::{LatestTasks, submission_id};
+use crate::tasks::operations::overlap::{LatestJobs, submission_id};
 use crate::tasks::operations::submission::{Admission, Enclosed};
-use crate::tasks::record::TaskHead;
+use crate::tasks::record::JobHead;
 
 /// The maximum number of schedules that are read or written concurrently.
 const MAX_IN_FLIGHT: usize = 256;
@@ -39,7 +39,7 @@ const MAX_IN_FLIGHT: usize = 256;
 /// that, so a program that keeps adding schedules cannot keep the master busy.
 const LISTING_INTERVAL: Duration = Duration::from_micros(20);
 
-/// Submits the tasks of all schedules, using one multi for each due time.
+/// Submits the jobs of all schedules, using one multi for each due time.
 pub(crate) struct Submitter<'a> {
     client: &'a Client,
     layout: &'a Layout,
@@ -47,7 +47,7 @@ pub(crate) struct Submitter<'a> {
     check: MultiOp,
     clock: &'a ClockPoller,
     steps: ClockSteps,
-    latest: LatestTasks<'a>,
+    latest: LatestJobs<'a>,
     admission: Mutex<Admission>,
     /// Has a permit for each schedule that may have requests in flight.
     window: Semaphore,
@@ -70,7 +70,7 @@ impl<'a> Submitter<'a> {
         check: MultiOp,
         clock: &'a ClockPoller,
     ) -> Submitter<'a> {
-        let latest = LatestTasks::new(client, layout);
+        let latest = LatestJobs::new(client, layout);
         let admission = Mutex::default();
         let steps = ClockSteps::new();
         let window = Semaphore::new(bulk::window(client, MAX_IN_FLIGHT));
@@ -168,7 +168,7 @@ impl<'a> Submitter<'a> {
         name
     }
 
-    /// Reads a schedule, waits until it is next due, and submits its tasks. Returns early if the
+    /// Reads a schedule, waits until it is next due, and submits its jobs. Returns early if the
     /// schedule changes. `previous` is the result of the previous call.
     async fn poll_schedule(&self, name: &str, previous: Change) -> Result<Change, Error> {
         let path = self.layout.schedule(name);
@@ -209,9 +209,9 @@ impl<'a> Submitter<'a> {
                 Overlap::Skip => self.latest.unfinished(name, &mut record).await?,
                 Overlap::Allow => None,
             };
-            if let Some(task) = previous {
+            if let Some(job) = previous {
                 self.skip(name, &mut record, due, version).await?;
-                tracing::info!(name, due, %task, "skipped a run; the previous task is unfinished");
+                tracing::info!(name, due, task = %job, "skipped a run; the previous task is unfinished");
             } else if !self.submit(name, &mut record, due, version).await? {
                 self.skip(name, &mut record, due, version).await?;
                 tracing::info!(name, due, "skipped a run; an unfinished task has its key");
@@ -285,7 +285,7 @@ impl<'a> Submitter<'a> {
         vec![check, MultiOp::SetData { path, data, version }]
     }
 
-    /// Writes the schedule without a task for `due`.
+    /// Writes the schedule without a job for `due`.
     async fn skip(
         &self,
         name: &str,
@@ -297,8 +297,8 @@ impl<'a> Submitter<'a> {
         bulk::multi(self.client, self.update_ops(name, record, version)).await.map(drop)
     }
 
-    /// Writes the schedule and submits the task for `due`. Returns `false` and does neither if an
-    /// unfinished task has the schedule's key.
+    /// Writes the schedule and submits the job for `due`. Returns `false` and does neither if an
+    /// unfinished job has the schedule's key.
     async fn submit(
         &self,
         name: &str,
@@ -310,21 +310,20 @@ impl<'a> Submitter<'a> {
         let ScheduleRecord { head, payload } = &*record;
         let id = submission_id(name, due);
         let submitted = now(self.client);
-        let mut task = TaskHead { id, ..head.task.clone() };
-        task.history.submitted_ms = submitted;
-        task.options.exclusive |= record.overlap() == Overlap::Skip;
-        let task = [(task, payload.clone())];
+        let mut job = JobHead { id, ..head.job.clone() };
+        job.history.submitted_ms = submitted;
+        job.options.exclusive |= record.overlap() == Overlap::Skip;
+        let job = [(job, payload.clone())];
         self.admission
             .lock()
             .await
-            .admit_to_quota(self.client, self.layout, task.iter(), Instant::now())
+            .admit_to_quota(self.client, self.layout, job.iter(), Instant::now())
             .await?;
 
-        let [(task, payload)] = &task;
+        let [(job, payload)] = &job;
         let mut creation = Vec::new();
         let policy = KeyPolicy::SCHEDULED;
-        let key =
-            Enclosed::plan(client, layout, task, payload, policy, true, &mut creation).await?;
+        let key = Enclosed::plan(client, layout, job, payload, policy, true, &mut creation).await?;
         if creation.is_empty() {
             return Ok(false);
         }

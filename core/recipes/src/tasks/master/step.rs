@@ -1,4 +1,4 @@
-//! The requests that a master or a dispatcher sends for its graph of dependent tasks.
+//! The requests that a master or a dispatcher sends for its graph of dependent jobs.
 //!
 //! Every write checks the versions of the znodes on which it is based, so a step can be repeated,
 //! and several clients can run it at once.
@@ -21,33 +21,33 @@ use crate::tasks::operations::dead_letter::NewDeadLetter;
 use crate::tasks::operations::discards::has_succeeded;
 use crate::tasks::operations::inputs::{keep_ids, missing_input};
 use crate::tasks::operations::locate::{Location, locate};
-use crate::tasks::operations::settlement::{HeldTask, Settlement, commit_settlement};
+use crate::tasks::operations::settlement::{HeldJob, Settlement, commit_settlement};
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{Cause, DeadHead, ResultHead, TaskHead, TaskId};
+use crate::tasks::record::{Cause, DeadHead, JobHead, JobId, ResultHead};
 
 /// The maximum number of dependents that one step fails concurrently.
 const MAX_IN_FLIGHT: usize = 32;
 
-/// Work that concerns one task of the graph.
+/// Work that concerns one job of the graph.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Step {
-    pub(crate) task: CompactId,
+    pub(crate) job: CompactId,
     pub(crate) work: Work,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Work {
-    /// Finds out whether the task has finished.
+    /// Finds out whether the job has finished.
     LookUp,
-    /// Completes the task with the result of this other task.
+    /// Completes the job with the result of this other job.
     Forward(CompactId),
-    /// Fails the task, because it has returned the output of this task, which depends on it.
+    /// Fails the job, because it has returned the output of this job, which depends on it.
     BreakCycle(CompactId),
-    /// Fails the dependents of a task that will have no result.
+    /// Fails the dependents of a job that will have no result.
     Fail { dependents: Vec<CompactId>, ending: Ending },
 }
 
-/// The reason why a task will have no result.
+/// The reason why a job will have no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
     Dead,
@@ -58,11 +58,11 @@ pub(crate) enum Ending {
 /// The outcome of a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Finding {
-    /// The task has had a result for this long.
+    /// The job has had a result for this long.
     Done {
         age: Duration,
     },
-    /// The task has succeeded, and its result has been deleted.
+    /// The job has succeeded, and its result has been deleted.
     Expired,
     Ended(Ending),
     Unfinished,
@@ -70,14 +70,14 @@ pub(crate) enum Finding {
     Written,
 }
 
-/// The failure of a waiting task that is due to another task.
+/// The failure of a waiting job that is due to another job.
 #[derive(Clone, Default)]
 pub(crate) struct Consequence {
     reason: String,
     trace: String,
-    /// The type of the other task's exception. Empty if there was none.
+    /// The type of the other job's exception. Empty if there was none.
     error_type: String,
-    /// The version and the cause of the other task's dead letter, if it has one.
+    /// The version and the cause of the other job's dead letter, if it has one.
     dead_input: Option<(i32, Cause)>,
 }
 
@@ -90,12 +90,12 @@ impl Consequence {
         Consequence::new(missing_input(input))
     }
 
-    /// Returns the failure of `task`, which has returned the output of its own dependent `input`.
-    pub(crate) fn of_cycle(task: CompactId, input: CompactId) -> Consequence {
-        let task = task.expand();
+    /// Returns the failure of `job`, which has returned the output of its own dependent `input`.
+    pub(crate) fn of_cycle(job: CompactId, input: CompactId) -> Consequence {
+        let job = job.expand();
         let input = input.expand();
         Consequence::new(format!(
-            "the returned output of {input} would close a cycle, because it depends on {task}"
+            "the returned output of {input} would close a cycle, because it depends on {job}"
         ))
     }
 
@@ -108,27 +108,27 @@ impl Consequence {
     }
 }
 
-/// A waiting task that has just been read.
+/// A waiting job that has just been read.
 pub(crate) struct WaitingRecord {
-    pub(crate) task: TaskId,
-    head: TaskHead,
+    pub(crate) job: JobId,
+    head: JobHead,
     payload: Bytes,
     stat: Stat,
 }
 
 impl WaitingRecord {
-    /// Decodes the znode of `task`. Returns `None` unless the task is waiting for `input`.
+    /// Decodes the znode of `job`. Returns `None` unless the job is waiting for `input`.
     pub(crate) fn waiting_for(
         input: CompactId,
-        task: TaskId,
+        job: JobId,
         data: &Bytes,
         stat: Stat,
     ) -> Option<WaitingRecord> {
-        let (head, payload) = decode::<TaskHead>(data).ok()?;
-        head.awaited().contains(&input).then_some(WaitingRecord { task, head, payload, stat })
+        let (head, payload) = decode::<JobHead>(data).ok()?;
+        head.awaited().contains(&input).then_some(WaitingRecord { job, head, payload, stat })
     }
 
-    /// Returns the operations that store `result` for a task that has returned an output.
+    /// Returns the operations that store `result` for a job that has returned an output.
     pub(crate) fn forward_ops(
         &self,
         creator: &Creator,
@@ -136,11 +136,11 @@ impl WaitingRecord {
         result: Bytes,
         now_ms: i64,
     ) -> Vec<MultiOp> {
-        let WaitingRecord { task, head, payload, stat } = self;
+        let WaitingRecord { job, head, payload, stat } = self;
         let worker = head.options.links.forwarding_worker();
         let record = (head.clone(), payload.clone());
-        let held_task = HeldTask::new(layout, worker, task, record, stat);
-        held_task.destination_ops(
+        let held_job = HeldJob::new(layout, worker, job, record, stat);
+        held_job.destination_ops(
             creator,
             &Settlement::Done(result),
             head.scheduling.has_progress,
@@ -148,7 +148,7 @@ impl WaitingRecord {
         )
     }
 
-    /// Returns the operations that create the dead letter of a task that fails because of `input`.
+    /// Returns the operations that create the dead letter of a job that fails because of `input`.
     pub(crate) fn failure_ops(
         &self,
         creator: &Creator,
@@ -157,14 +157,14 @@ impl WaitingRecord {
         Consequence { reason, trace, error_type, dead_input }: &Consequence,
         now_ms: i64,
     ) -> Vec<MultiOp> {
-        let WaitingRecord { task, head, payload, .. } = self;
+        let WaitingRecord { job, head, payload, .. } = self;
         let cause = match dead_input {
             Some((_, cause)) if head.options.links.forward().is_some() => *cause,
             _ => Cause::Failed,
         };
         let by = String::new();
         let letter = NewDeadLetter {
-            task,
+            job,
             head,
             payload,
             worker: "",
@@ -176,7 +176,7 @@ impl WaitingRecord {
             now_ms,
         };
         let mut ops = letter.ops_with_input(creator, layout, dead_input.map(|_| input));
-        // If the input is retried first, the task must stay waiting.
+        // If the input is retried first, the job must stay waiting.
         let path = layout.dead_letter(&input.expand());
         ops.extend(dead_input.map(|(version, _)| MultiOp::Check { path, version }));
         ops
@@ -197,46 +197,46 @@ impl StepRunner {
     /// # Errors
     /// Returns an error if the connection is lost, the session ends or the server rejects a
     /// request for any reason other than a concurrent change.
-    pub(crate) async fn run(&self, Step { task, work }: &Step) -> Result<Finding, Error> {
+    pub(crate) async fn run(&self, Step { job, work }: &Step) -> Result<Finding, Error> {
         match work {
-            Work::LookUp => self.look_up(*task).await,
+            Work::LookUp => self.look_up(*job).await,
             Work::Forward(input) | Work::BreakCycle(input) => {
-                let Some(waiting) = self.read_dependent(*task, *input).await? else {
-                    return self.look_up(*task).await;
+                let Some(waiting) = self.read_dependent(*job, *input).await? else {
+                    return self.look_up(*job).await;
                 };
                 if matches!(work, Work::Forward(_)) {
                     self.forward(waiting, *input).await?;
                 } else {
-                    self.fail(waiting, *input, &Consequence::of_cycle(*task, *input)).await?;
+                    self.fail(waiting, *input, &Consequence::of_cycle(*job, *input)).await?;
                 }
                 Ok(Finding::Written)
             }
             Work::Fail { dependents, ending } => {
-                self.fail_dependents(*task, dependents, *ending).await.map(|()| Finding::Written)
+                self.fail_dependents(*job, dependents, *ending).await.map(|()| Finding::Written)
             }
         }
     }
 
-    async fn look_up(&self, task: CompactId) -> Result<Finding, Error> {
+    async fn look_up(&self, job: CompactId) -> Result<Finding, Error> {
         let StepRunner { client, layout, .. } = self;
         let done = |stat: Stat| {
             let age_ms = u64::try_from(now(client).saturating_sub(stat.ctime)).unwrap_or(0);
             Finding::Done { age: Duration::from_millis(age_ms) }
         };
 
-        let task = task.expand();
+        let job = job.expand();
         let found = async {
-            if let Some(stat) = client.exists(&layout.result(&task)).await? {
+            if let Some(stat) = client.exists(&layout.result(&job)).await? {
                 return Ok(done(stat));
             }
-            Ok::<_, Error>(match locate(client, layout, &task).await? {
+            Ok::<_, Error>(match locate(client, layout, &job).await? {
                 Some(Location::Done(_, stat)) => done(stat),
                 Some(Location::Dead(..)) if is_planted(client, Failpoint::IgnoreFailedInput) => {
                     Finding::Unfinished
                 }
                 Some(Location::Dead(..)) => Finding::Ended(Ending::Dead),
                 Some(_) => Finding::Unfinished,
-                None if has_succeeded(client, layout, &task).await? => Finding::Expired,
+                None if has_succeeded(client, layout, &job).await? => Finding::Expired,
                 None => Finding::Ended(Ending::Missing),
             })
         };
@@ -247,15 +247,15 @@ impl StepRunner {
         }
     }
 
-    /// Reads `task`, and returns `None` unless it is waiting for `input`.
+    /// Reads `job`, and returns `None` unless it is waiting for `input`.
     async fn read_dependent(
         &self,
-        task: CompactId,
+        job: CompactId,
         input: CompactId,
     ) -> Result<Option<WaitingRecord>, Error> {
-        let task = task.expand();
-        let found = none_if_missing(bulk::get(&self.client, &self.layout.task(&task)).await)?;
-        Ok(found.and_then(|(data, stat)| WaitingRecord::waiting_for(input, task, &data, stat)))
+        let job = job.expand();
+        let found = none_if_missing(bulk::get(&self.client, &self.layout.job(&job)).await)?;
+        Ok(found.and_then(|(data, stat)| WaitingRecord::waiting_for(input, job, &data, stat)))
     }
 
     async fn forward(&self, waiting: WaitingRecord, input: CompactId) -> Result<(), Error> {
@@ -294,8 +294,8 @@ impl StepRunner {
         let mut outcome = Ok(());
         for dependents in dependents.chunks(window(&self.client, MAX_IN_FLIGHT)) {
             let mut writes = Vec::with_capacity(dependents.len());
-            for task in dependents {
-                writes.push(self.fail_dependent(*task, input, &consequence));
+            for job in dependents {
+                writes.push(self.fail_dependent(*job, input, &consequence));
             }
             // A dependent that cannot be written must not keep the others waiting.
             outcome = join_all(writes).await.into_iter().fold(outcome, Result::and);
@@ -305,11 +305,11 @@ impl StepRunner {
 
     async fn fail_dependent(
         &self,
-        task: CompactId,
+        job: CompactId,
         input: CompactId,
         consequence: &Consequence,
     ) -> Result<(), Error> {
-        let Some(waiting) = self.read_dependent(task, input).await? else { return Ok(()) };
+        let Some(waiting) = self.read_dependent(job, input).await? else { return Ok(()) };
         self.fail(waiting, input, consequence).await
     }
 
@@ -354,11 +354,11 @@ impl StepRunner {
         self.replace(&waiting, ops).await
     }
 
-    /// Deletes a waiting task and applies `ops`, unless a znode has changed since it was read.
+    /// Deletes a waiting job and applies `ops`, unless a znode has changed since it was read.
     async fn replace(&self, waiting: &WaitingRecord, ops: Vec<MultiOp>) -> Result<(), Error> {
-        let delete = MultiOp::delete(self.layout.task(&waiting.task), waiting.stat.version);
+        let delete = MultiOp::delete(self.layout.job(&waiting.job), waiting.stat.version);
         let ops = self.check.iter().cloned().chain([delete]).chain(ops).collect();
-        let outcome = commit_settlement(&self.client, &self.layout, &waiting.task, ops).await;
+        let outcome = commit_settlement(&self.client, &self.layout, &waiting.job, ops).await;
         self.skip_conflict(outcome).map(drop)
     }
 
@@ -381,7 +381,7 @@ fn unreadable_input(input: CompactId) -> String {
 }
 
 /// Returns the reason for a dependent of `input`. However long a chain is, the reason names only
-/// the direct input and the task that failed first.
+/// the direct input and the job that failed first.
 fn failure_reason(input: CompactId, letter: &DeadHead) -> String {
     let input = input.expand();
     let reason = &letter.reason;

@@ -1,69 +1,69 @@
-//! Strategies that choose the worker for a task.
+//! Strategies that choose the worker for a job.
 
 use std::fmt::Debug;
 use std::sync::Mutex;
 
 use pinfold_system::internal::lock;
 
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
-/// The task that a [`Strategy`] chooses a worker for.
+/// The job that a [`Strategy`] chooses a worker for.
 #[derive(Clone, Copy, Debug)]
-pub struct WaitingTask<'a> {
-    /// The ID of the task.
-    pub task: &'a TaskId,
-    /// The priority of the task, where higher values are more urgent. The task is already next in
+pub struct WaitingJob<'a> {
+    /// The ID of the job.
+    pub job: &'a JobId,
+    /// The priority of the job, where higher values are more urgent. The job is already next in
     /// line.
     pub priority: i32,
     /// The number of the upcoming attempt, starting at 1.
     pub attempt: u32,
-    /// The abilities that the task requires, in sorted order.
+    /// The abilities that the job requires, in sorted order.
     pub needs: &'a [String],
     /// The size of the payload, in bytes.
     pub size: usize,
 }
 
-/// A worker that has spare capacity and all the abilities that the task requires.
+/// A worker that has spare capacity and all the abilities that the job requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WorkerLoad<'a> {
     /// The ID of the worker.
     pub worker: &'a str,
-    /// The number of tasks assigned to the worker, including assignments in flight.
+    /// The number of jobs assigned to the worker, including assignments in flight.
     pub load: u32,
-    /// The maximum number of tasks that the worker runs at once. For a worker that is full and
-    /// prefetches short tasks, this includes the prefetched ones. Always greater than `load`.
+    /// The maximum number of jobs that the worker runs at once. For a worker that is full and
+    /// prefetches short jobs, this includes the prefetched ones. Always greater than `load`.
     pub capacity: u32,
     /// The abilities that the worker advertises.
     pub abilities: &'a [String],
 }
 
-/// A policy that chooses the worker for each task.
+/// A policy that chooses the worker for each job.
 ///
-/// The leading master calls the strategy for every task, so it should be fast and must not block.
+/// The leading master calls the strategy for every job, so it should be fast and must not block.
 /// If choosing takes time, run the master without a strategy and answer each [`crate::Question`]
 /// instead.
 ///
 /// ```
-/// use pinfold_recipes::{Strategy, WaitingTask, WorkerLoad};
+/// use pinfold_recipes::{Strategy, WaitingJob, WorkerLoad};
 ///
 /// /// Assigns large payloads to workers that have the `near` ability.
 /// #[derive(Debug)]
 /// struct Near;
 ///
 /// impl Strategy for Near {
-///     fn choose(&self, task: &WaitingTask<'_>, workers: &[WorkerLoad<'_>]) -> Option<usize> {
+///     fn choose(&self, job: &WaitingJob<'_>, workers: &[WorkerLoad<'_>]) -> Option<usize> {
 ///         let near = workers.iter().position(|w| w.abilities.iter().any(|a| a == "near"));
-///         if task.size > 100_000 { near } else { Some(0) }
+///         if job.size > 100_000 { near } else { Some(0) }
 ///     }
 /// }
 /// ```
 pub trait Strategy: Debug + Send + Sync {
-    /// Returns the index of the worker that should receive the task.
+    /// Returns the index of the worker that should receive the job.
     ///
     /// `workers` is sorted by ID and is never empty. Returning `None` or an out-of-range index
-    /// leaves the task waiting until the queue or the workers change. Later tasks with the same
+    /// leaves the job waiting until the queue or the workers change. Later jobs with the same
     /// needs also wait.
-    fn choose(&self, task: &WaitingTask<'_>, workers: &[WorkerLoad<'_>]) -> Option<usize>;
+    fn choose(&self, job: &WaitingJob<'_>, workers: &[WorkerLoad<'_>]) -> Option<usize>;
 }
 
 /// The default strategy, which chooses the worker with the lowest ratio of load to capacity.
@@ -71,7 +71,7 @@ pub trait Strategy: Debug + Send + Sync {
 pub struct LeastLoaded;
 
 impl Strategy for LeastLoaded {
-    fn choose(&self, _: &WaitingTask<'_>, workers: &[WorkerLoad<'_>]) -> Option<usize> {
+    fn choose(&self, _: &WaitingJob<'_>, workers: &[WorkerLoad<'_>]) -> Option<usize> {
         // Compare `load / capacity` by cross-multiplying. On a tie, the first worker wins.
         let by_load = |a: &WorkerLoad<'_>, b: &WorkerLoad<'_>| {
             let scaled = u64::from(a.load) * u64::from(b.capacity);
@@ -89,7 +89,7 @@ pub struct RoundRobin {
 }
 
 impl Strategy for RoundRobin {
-    fn choose(&self, _: &WaitingTask<'_>, workers: &[WorkerLoad<'_>]) -> Option<usize> {
+    fn choose(&self, _: &WaitingJob<'_>, workers: &[WorkerLoad<'_>]) -> Option<usize> {
         let mut last = lock(&self.last);
         let next = workers.iter().position(|w| w.worker > last.as_str()).unwrap_or(0);
         last.clear();
@@ -108,25 +108,25 @@ mod tests {
 
     #[test]
     fn least_loaded_picks_lowest_load_ratio() {
-        let id = TaskId::parse("t-1").expect("valid task ID");
-        let task = WaitingTask { task: &id, priority: 0, attempt: 1, needs: &[], size: 0 };
+        let id = JobId::parse("t-1").expect("valid task ID");
+        let job = WaitingJob { job: &id, priority: 0, attempt: 1, needs: &[], size: 0 };
         let workers = [load("a", 1, 2), load("b", 1, 4), load("c", 2, 8)];
-        assert_eq!(LeastLoaded.choose(&task, &workers), Some(1));
-        assert_eq!(LeastLoaded.choose(&task, &[]), None);
+        assert_eq!(LeastLoaded.choose(&job, &workers), Some(1));
+        assert_eq!(LeastLoaded.choose(&job, &[]), None);
     }
 
     #[test]
     fn round_robin_continues_after_a_worker_leaves() {
-        let id = TaskId::parse("t-1").expect("valid task ID");
-        let task = WaitingTask { task: &id, priority: 0, attempt: 1, needs: &[], size: 0 };
+        let id = JobId::parse("t-1").expect("valid task ID");
+        let job = WaitingJob { job: &id, priority: 0, attempt: 1, needs: &[], size: 0 };
         let strategy = RoundRobin::default();
         let all = [load("a", 0, 9), load("b", 0, 9), load("c", 0, 9)];
         let mut chosen = Vec::new();
         for _ in 0..4 {
-            chosen.extend(strategy.choose(&task, &all));
+            chosen.extend(strategy.choose(&job, &all));
         }
         assert_eq!(chosen, [0, 1, 2, 0]);
-        assert_eq!(strategy.choose(&task, &[load("a", 0, 9), load("c", 0, 9)]), Some(1));
-        assert_eq!(strategy.choose(&task, &[]), None);
+        assert_eq!(strategy.choose(&job, &[load("a", 0, 9), load("c", 0, 9)]), Some(1));
+        assert_eq!(strategy.choose(&job, &[]), None);
     }
 }

@@ -1,4 +1,4 @@
-//! The master's view of the live workers, and the rules for which of them may receive a task.
+//! The master's view of the live workers, and the rules for which of them may receive a job.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,40 +9,40 @@ use smol_str::SmolStr;
 use tokio::time::Instant;
 
 use crate::tasks::master::backlog::{AbilitySets, Candidate, LaneId, Ready};
-use crate::tasks::master::strategy::{Strategy, WaitingTask, WorkerLoad};
+use crate::tasks::master::strategy::{Strategy, WaitingJob, WorkerLoad};
 use crate::tasks::model::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion};
 use crate::tasks::model::offers::Downloads;
 use crate::tasks::model::placement::{Objection, Throttle, acceptable, preferred};
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::links::Links;
-use crate::tasks::record::{TaskHead, TaskId, Timeouts, WorkerHead};
+use crate::tasks::record::{JobHead, JobId, Timeouts, WorkerHead};
 
-/// The longest time for which a retry waits for a busy worker that has not failed the task.
+/// The longest time for which a retry waits for a busy worker that has not failed the job.
 pub(crate) const RETRY_PATIENCE: Duration = Duration::from_secs(30);
 
-/// The number of tasks that all workers together may prefetch. It keeps a master busy, and further
-/// tasks would only delay urgent ones, or wait until their workers return them.
+/// The number of jobs that all workers together may prefetch. It keeps a master busy, and further
+/// jobs would only delay urgent ones, or wait until their workers return them.
 const MAX_PREFETCHED: u64 = 1_024;
 
-/// The parts of an assignment's header that the master needs while a worker holds the task.
+/// The parts of an assignment's header that the master needs while a worker holds the job.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AssignmentTerms {
     pub(crate) timeouts: Timeouts,
-    /// The number that distinguishes this assignment from the task's others.
+    /// The number that distinguishes this assignment from the job's others.
     pub(crate) number: u32,
-    /// The task's generation in the backlog, or 0 if this scheduler did not assign the task.
+    /// The job's generation in the backlog, or 0 if this scheduler did not assign the job.
     pub(crate) generation: u64,
     pub(crate) is_offer: bool,
     pub(crate) is_ordinary: bool,
     pub(crate) suspicion: Option<Suspicion>,
-    pub(crate) function: SmolStr,
+    pub(crate) task: SmolStr,
     pub(crate) needs_own_process: bool,
     pub(crate) key_limit: Option<Arc<KeyLimit>>,
     pub(crate) links: Links,
 }
 
-impl From<&TaskHead> for AssignmentTerms {
-    fn from(head: &TaskHead) -> AssignmentTerms {
+impl From<&JobHead> for AssignmentTerms {
+    fn from(head: &JobHead) -> AssignmentTerms {
         let key_limit = head.options.key_limit.clone();
         AssignmentTerms {
             timeouts: head.options.timeouts,
@@ -51,7 +51,7 @@ impl From<&TaskHead> for AssignmentTerms {
             is_offer: head.scheduling.offer,
             is_ordinary: head.is_ordinary(),
             suspicion: Suspicion::of(head),
-            function: head.options.needs.function().into(),
+            task: head.options.needs.task().into(),
             needs_own_process: head.needs_own_process(),
             key_limit,
             links: head.options.links.clone(),
@@ -63,22 +63,22 @@ impl From<&TaskHead> for AssignmentTerms {
 #[derive(Debug, Default)]
 pub(crate) struct WorkerState {
     /// The worker's record, or `None` until it has been read. A worker without a record receives no
-    /// tasks.
+    /// jobs.
     pub(crate) head: Option<WorkerHead>,
     /// The position of the worker's abilities among the distinct ones of all workers.
     pub(super) group: usize,
-    /// The number of tasks that the worker may hold beyond its capacity.
+    /// The number of jobs that the worker may hold beyond its capacity.
     pub(super) prefetch: u32,
-    /// The number of reads of the record that are in flight. The worker receives no tasks until
+    /// The number of reads of the record that are in flight. The worker receives no jobs until
     /// they finish, because its capacity may have dropped.
     pub(crate) reads: u32,
     /// The assignments in flight.
-    pub(crate) pending: FxHashMap<TaskId, AssignmentTerms>,
-    pub(crate) assigned: FxHashSet<TaskId>,
-    /// The function of each pending and assigned task, in case it gets a limit.
-    pub(super) functions: FxHashMap<TaskId, SmolStr>,
-    /// The pending and assigned tasks that count against [`WorkerHead::exclusive_slots`].
-    pub(super) exclusive: FxHashSet<TaskId>,
+    pub(crate) pending: FxHashMap<JobId, AssignmentTerms>,
+    pub(crate) assigned: FxHashSet<JobId>,
+    /// The task of each pending and assigned job, in case it gets a limit.
+    pub(super) tasks: FxHashMap<JobId, SmolStr>,
+    /// The pending and assigned jobs that count against [`WorkerHead::exclusive_slots`].
+    pub(super) exclusive: FxHashSet<JobId>,
     pub(crate) downloads: Downloads,
     pub(crate) suspects: Suspects,
     pub(crate) throttle: Throttle,
@@ -89,34 +89,34 @@ impl WorkerState {
         self.assigned.len() + self.pending.len()
     }
 
-    /// Records what a pending or assigned task occupies besides a slot.
-    pub(crate) fn occupy(&mut self, task: &TaskId, terms: &AssignmentTerms, now: Instant) {
-        self.suspects.insert(task, terms.suspicion, now);
-        self.functions.entry(task.clone()).or_insert_with(|| terms.function.clone());
-        if self.exclusive_capacity(&terms.function, terms.needs_own_process).is_some() {
-            self.exclusive.insert(task.clone());
+    /// Records what a pending or assigned job occupies besides a slot.
+    pub(crate) fn occupy(&mut self, job: &JobId, terms: &AssignmentTerms, now: Instant) {
+        self.suspects.insert(job, terms.suspicion, now);
+        self.tasks.entry(job.clone()).or_insert_with(|| terms.task.clone());
+        if self.exclusive_capacity(&terms.task, terms.needs_own_process).is_some() {
+            self.exclusive.insert(job.clone());
         }
     }
 
-    /// Frees what a task has occupied, unless it is being assigned to this worker again.
-    pub(crate) fn vacate(&mut self, task: &TaskId) {
-        self.suspects.remove(task);
-        if !self.pending.contains_key(task) {
-            self.functions.remove(task);
-            self.exclusive.remove(task);
-            self.downloads.remove(task);
+    /// Frees what a job has occupied, unless it is being assigned to this worker again.
+    pub(crate) fn vacate(&mut self, job: &JobId) {
+        self.suspects.remove(job);
+        if !self.pending.contains_key(job) {
+            self.tasks.remove(job);
+            self.exclusive.remove(job);
+            self.downloads.remove(job);
         }
     }
 
-    /// Returns the limit on the tasks with a process of their own, if it applies to such a task.
-    fn exclusive_capacity(&self, function: &str, needs_own_process: bool) -> Option<usize> {
+    /// Returns the limit on the jobs with a process of their own, if it applies to such a job.
+    fn exclusive_capacity(&self, task: &str, needs_own_process: bool) -> Option<usize> {
         let slots = self.head.as_ref()?.exclusive_slots.as_ref()?;
-        (needs_own_process || slots.functions.contains(function)).then_some(slots.capacity as usize)
+        (needs_own_process || slots.tasks.contains(task)).then_some(slots.capacity as usize)
     }
 
-    /// Returns `false` if the worker would have no process for such a task.
-    fn has_process_for(&self, function: &str, needs_own_process: bool) -> bool {
-        let capacity = self.exclusive_capacity(function, needs_own_process);
+    /// Returns `false` if the worker would have no process for such a job.
+    fn has_process_for(&self, task: &str, needs_own_process: bool) -> bool {
+        let capacity = self.exclusive_capacity(task, needs_own_process);
         capacity.is_none_or(|capacity| self.exclusive.len() < capacity)
     }
 
@@ -153,7 +153,7 @@ impl WorkerState {
     }
 }
 
-/// A worker that receives no other tasks, so that it drains and can run an isolated attempt.
+/// A worker that receives no other jobs, so that it drains and can run an isolated attempt.
 #[derive(Debug)]
 pub(crate) struct Reservation {
     worker: String,
@@ -167,7 +167,7 @@ impl Reservation {
     }
 }
 
-/// The workers that may receive a task.
+/// The workers that may receive a job.
 pub(crate) struct Eligible<'a> {
     /// The workers, sorted by ID.
     pub(crate) free: Vec<WorkerLoad<'a>>,
@@ -183,7 +183,7 @@ pub(crate) struct Workers {
     pub(crate) states: BTreeMap<String, WorkerState>,
     /// The worker that is reserved for each lane of isolated attempts.
     pub(crate) reservations: BTreeMap<LaneId, Reservation>,
-    /// Whether the prefetched tasks have been divided since the registrations last changed.
+    /// Whether the prefetched jobs have been divided since the registrations last changed.
     pub(super) has_shared_prefetch: bool,
 }
 
@@ -250,7 +250,7 @@ impl Workers {
         let capable = states.iter().filter(|(_, state)| state.is_capable(groups));
         let may_change = lane.is_isolated() || capable.clone().any(|(_, state)| state.has_room());
 
-        // A task that avoids no worker only needs to know whether a full one is healthy.
+        // A job that avoids no worker only needs to know whether a full one is healthy.
         let needs_all = lane.is_retry() || !ready.head.scheduling.last_worker.is_empty();
         let healthy = capable.clone().find(|(_, state)| !state.throttle.is_failing(now));
         let full = healthy.filter(|(_, state)| !needs_all && !state.has_room());
@@ -259,13 +259,13 @@ impl Workers {
             (id.as_str(), state.throttle.health(state.load(), now), (id.as_str(), state))
         });
 
-        // Before a suspect starts next to other tasks, it may take an idle worker that it avoids.
+        // Before a suspect starts next to other jobs, it may take an idle worker that it avoids.
         let is_overdue = reservations.get(lane).is_some_and(|reserved| reserved.is_overdue(now));
         let is_patient = waited < RETRY_PATIENCE && !is_overdue;
         let mut pool = acceptable(capable, &ready.head, is_patient);
 
-        let function = lane.needs.function();
-        pool.retain(|(_, (_, state))| state.has_process_for(function, lane.needs_own_process));
+        let task = lane.needs.task();
+        pool.retain(|(_, (_, state))| state.has_process_for(task, lane.needs_own_process));
         if lane.is_isolated() {
             isolate(&mut pool, reservations, lane, now);
         } else {
@@ -279,14 +279,14 @@ impl Workers {
         }
         pool.retain(|(_, (_, state))| state.downloads.admits(ready.payload.len()));
 
-        // A task only waits at a busy worker if no other worker can start it at once.
+        // A job only waits at a busy worker if no other worker can start it at once.
         prefer(&mut pool, WorkerState::has_free_slot);
         let mut free = Vec::with_capacity(pool.len());
         free.extend(preferred(pool).filter_map(|(id, state)| state.as_load(id)));
         Eligible { free, may_change }
     }
 
-    /// Ends the round of other tasks that follows an isolated attempt. Returns `true` if any worker
+    /// Ends the round of other jobs that follows an isolated attempt. Returns `true` if any worker
     /// was in such a round.
     pub(crate) fn finish_rounds(&mut self) -> bool {
         let owed = self.states.values_mut().map(|state| &mut state.suspects.owes_round);
@@ -342,13 +342,13 @@ pub(crate) fn choose(
     free: &[WorkerLoad<'_>],
     strategy: &dyn Strategy,
 ) -> Option<String> {
-    let task = WaitingTask {
-        task: &ready.task,
+    let job = WaitingJob {
+        job: &ready.job,
         priority: ready.head.options.priority,
         attempt: ready.head.attempt,
         needs: ready.head.options.needs.as_slice(),
         size: ready.payload.len(),
     };
-    let chosen = free.get(strategy.choose(&task, free)?)?;
+    let chosen = free.get(strategy.choose(&job, free)?)?;
     Some(chosen.worker.to_owned())
 }

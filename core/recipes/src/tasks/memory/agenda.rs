@@ -7,29 +7,29 @@ use serde::Serialize;
 
 use super::submission::PendingBatch;
 use crate::tasks::record::metadata::Metadata;
-use crate::tasks::record::{Cause, TaskId};
+use crate::tasks::record::{Cause, JobId};
 
 /// The steps that one caller has yet to take. [`super::MemoryQueue::next_step`] returns them.
 #[derive(Debug, Default)]
 pub struct Agenda {
     /// The changes to report, which precede all other steps.
     pub(super) changes: VecDeque<Step>,
-    /// The tasks that were ready when they were added.
-    pub(super) ready: VecDeque<TaskId>,
-    /// The rest of a submission. Each of its tasks is stored after the previous one has run.
+    /// The jobs that were ready when they were added.
+    pub(super) ready: VecDeque<JobId>,
+    /// The rest of a submission. Each of its jobs is stored after the previous one has run.
     pub(super) batch: Option<PendingBatch>,
 }
 
-/// Something that a caller must do or take note of. Tasks are given by their IDs.
+/// Something that a caller must do or take note of. Jobs are given by their IDs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "step", rename_all = "lowercase")]
 pub enum Step {
-    /// A task has been created or replaced.
+    /// A job has been created or replaced.
     Stored {
-        /// The ID of the task.
+        /// The ID of the job.
         #[serde(rename = "task")]
-        task: String,
-        /// The name of its function.
+        job: String,
+        /// The name of its task.
         name: String,
         /// Its position in the submitted batch, or `None` if `on_failure` has created it.
         call: Option<usize>,
@@ -41,21 +41,21 @@ pub enum Step {
         #[serde(skip)]
         payload: Bytes,
     },
-    /// A task can run. The caller must start or skip it.
+    /// A job can run. The caller must start or skip it.
     Ready {
-        /// The ID of the task.
+        /// The ID of the job.
         #[serde(rename = "task")]
-        task: String,
-        /// The name of its function.
+        job: String,
+        /// The name of its task.
         name: String,
     },
-    /// A task has become a dead letter, or was purged during an attempt. The caller must notify its
+    /// A job has become a dead letter, or was purged during an attempt. The caller must notify its
     /// handler if it is running.
     Dead {
-        /// The ID of the task.
+        /// The ID of the job.
         #[serde(rename = "task")]
-        task: String,
-        /// The name of its function.
+        job: String,
+        /// The name of its task.
         name: String,
         /// The category of the failure.
         cause: Cause,
@@ -68,16 +68,16 @@ pub enum Step {
     },
     /// A submission is complete.
     Submitted {
-        /// The task of each call in the batch.
+        /// The job of each call in the batch.
         #[serde(rename = "tasks")]
-        tasks: Vec<String>,
-        /// For each call, whether its task existed.
+        jobs: Vec<String>,
+        /// For each call, whether its job existed.
         existed: Vec<bool>,
     },
 }
 
 impl Step {
-    /// Returns the payload of a stored task. It is empty for any other step.
+    /// Returns the payload of a stored job. It is empty for any other step.
     pub fn payload(&self) -> Bytes {
         match self {
             Step::Stored { payload, .. } => payload.clone(),

@@ -10,16 +10,16 @@ use crate::base::payload::{MAX_PAYLOAD, check_size_limit, decode};
 use crate::internal::HandlerOutcome;
 use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::locate::Location;
-use crate::tasks::operations::settlement::{AttemptFailure, HeldTask, Misfit, Settlement};
+use crate::tasks::operations::settlement::{AttemptFailure, HeldJob, Misfit, Settlement};
 use crate::tasks::operations::succession::end_of_replaced;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{TaskHead, TaskId, assigned_head};
-use crate::{AttemptDetails, Failure, TaskProgress};
+use crate::tasks::record::{JobHead, JobId, assigned_head};
+use crate::{AttemptDetails, Failure, JobProgress};
 
 /// The ID of the worker that stands for all callers.
 const WORKER: &str = "eager";
 
-/// The attempt after which a task stays waiting, so that endless retries cannot hang a test.
+/// The attempt after which a job stays waiting, so that endless retries cannot hang a test.
 const MAX_ATTEMPTS: u32 = 100;
 
 /// An attempt that has started.
@@ -27,9 +27,9 @@ const MAX_ATTEMPTS: u32 = 100;
 pub struct Attempt {
     /// The attempt number, starting at 1.
     pub attempt: u32,
-    /// The fencing token, which increases each time the task is started.
+    /// The fencing token, which increases each time the job is started.
     pub token: i64,
-    /// The payload, with the results of the task's inputs.
+    /// The payload, with the results of the job's inputs.
     #[serde(skip)]
     pub payload: Bytes,
     /// The other details that a handler can read.
@@ -38,64 +38,64 @@ pub struct Attempt {
 }
 
 impl MemoryQueue {
-    /// Starts an attempt of a task that was reported as ready.
+    /// Starts an attempt of a job that was reported as ready.
     ///
-    /// Returns `None` if another caller has since changed the task, if a later task has replaced
+    /// Returns `None` if another caller has since changed the job, if a later job has replaced
     /// it, or if it has failed because it cannot receive the results of its inputs.
-    pub fn start(&mut self, agenda: &mut Agenda, task: &TaskId) -> Option<Attempt> {
-        if !self.can_start(task) {
+    pub fn start(&mut self, agenda: &mut Agenda, job: &JobId) -> Option<Attempt> {
+        if !self.can_start(job) {
             return None;
         }
-        let (head, payload) = self.waiting_task(task)?;
+        let (head, payload) = self.waiting_job(job)?;
         let head = assigned_head(&head, self.now_ms);
-        let path = self.layout.assignment(WORKER, task);
-        self.write(agenda, task, self.creator.assignment_ops(path, &head, &payload));
-        let token = self.tasks.get(task)?.token;
+        let path = self.layout.assignment(WORKER, job);
+        self.write(agenda, job, self.creator.assignment_ops(path, &head, &payload));
+        let token = self.jobs.get(job)?.token;
         let details = AttemptDetails::of(&head);
         let holder = self.holder(&head.options.key);
-        if head.may_be_replaced() && holder != Some(task) {
+        if head.may_be_replaced() && holder != Some(job) {
             let settlement = end_of_replaced(holder);
-            self.settle(agenda, task, token, &settlement);
+            self.settle(agenda, job, token, &settlement);
             return None;
         }
         match self.with_results(&head, &payload) {
             Ok(payload) => Some(Attempt { attempt: head.attempt, token, payload, details }),
             Err(Unresolved::Ended(settlement)) => {
-                self.settle(agenda, task, token, &settlement);
+                self.settle(agenda, job, token, &settlement);
                 None
             }
             Err(Unresolved::Interrupted(_)) => None,
         }
     }
 
-    /// Leaves a task that was reported as ready waiting, with `reason` in its status.
-    pub fn skip(&mut self, task: &TaskId, reason: &str) {
-        if let Some(entry) = self.tasks.get_mut(task) {
+    /// Leaves a job that was reported as ready waiting, with `reason` in its status.
+    pub fn skip(&mut self, job: &JobId, reason: &str) {
+        if let Some(entry) = self.jobs.get_mut(job) {
             entry.skipped = Some(reason.to_owned());
         }
     }
 
     /// Stores a progress report, unless the attempt with `token` has ended.
-    pub fn report(&mut self, task: &TaskId, token: i64, data: Bytes) {
-        let Some(HeldTask { task, worker, head, .. }) = self.held_task(task, token) else { return };
-        if let Some(entry) = self.tasks.get_mut(&task) {
+    pub fn report(&mut self, job: &JobId, token: i64, data: Bytes) {
+        let Some(HeldJob { job, worker, head, .. }) = self.held_job(job, token) else { return };
+        if let Some(entry) = self.jobs.get_mut(&job) {
             let attempt = head.attempt;
             let at_ms = self.now_ms;
-            entry.progress = Some(TaskProgress { task, attempt, worker, at_ms, data });
+            entry.progress = Some(JobProgress { job, attempt, worker, at_ms, data });
         }
     }
 
-    /// Settles the attempt with `token`. The outcome is discarded if the task was cancelled.
+    /// Settles the attempt with `token`. The outcome is discarded if the job was cancelled.
     pub fn finish(
         &mut self,
         agenda: &mut Agenda,
-        task: &TaskId,
+        job: &JobId,
         token: i64,
         outcome: HandlerOutcome,
     ) {
         let settlement = match outcome {
             HandlerOutcome::Done(result) => {
-                let what = format_args!("the result of task {task}");
+                let what = format_args!("the result of task {job}");
                 match check_size_limit(what, &result, MAX_PAYLOAD) {
                     Ok(()) => Settlement::Done(result),
                     Err(error) => Failure::from_rejection(&error).without_exception(),
@@ -121,46 +121,45 @@ impl MemoryQueue {
                 Failure::fatal(reason).into_settlement(String::new())
             }
         };
-        self.settle(agenda, task, token, &settlement);
+        self.settle(agenda, job, token, &settlement);
     }
 
-    fn settle(&mut self, agenda: &mut Agenda, task: &TaskId, token: i64, settlement: &Settlement) {
-        let Some(held) = self.held_task(task, token) else { return };
+    fn settle(&mut self, agenda: &mut Agenda, job: &JobId, token: i64, settlement: &Settlement) {
+        let Some(held) = self.held_job(job, token) else { return };
         self.write(
             agenda,
-            task,
+            job,
             held.destination_ops(&self.creator, settlement, false, self.now_ms),
         );
         if *settlement == Settlement::Declined {
-            self.skip(task, "its handler gave it back");
-        } else if agenda.ready.back() == Some(task) {
-            // The next attempt precedes the caller's other tasks.
+            self.skip(job, "its handler gave it back");
+        } else if agenda.ready.back() == Some(job) {
+            // The next attempt precedes the caller's other jobs.
             agenda.ready.rotate_right(1);
         }
         self.follow_dependencies(agenda);
     }
 
-    fn held_task(&self, task: &TaskId, token: i64) -> Option<HeldTask> {
-        let entry = self.tasks.get(task).filter(|entry| entry.token == token)?;
+    fn held_job(&self, job: &JobId, token: i64) -> Option<HeldJob> {
+        let entry = self.jobs.get(job).filter(|entry| entry.token == token)?;
         let Location::Assigned { worker, data, stat } = &entry.record else { return None };
-        Some(HeldTask::new(&self.layout, worker, task, decode(data).ok()?, stat))
+        Some(HeldJob::new(&self.layout, worker, job, decode(data).ok()?, stat))
     }
 
-    pub(super) fn can_start(&mut self, task: &TaskId) -> bool {
-        let Some((head, _)) = self.waiting_task(task) else { return false };
-        let is_paused =
-            self.is_paused || self.paused_functions.contains(head.options.needs.function());
-        !is_paused && self.obstacle(task, &head).is_none() && self.track(task)
+    pub(super) fn can_start(&mut self, job: &JobId) -> bool {
+        let Some((head, _)) = self.waiting_job(job) else { return false };
+        let is_paused = self.is_paused || self.paused_tasks.contains(head.options.needs.task());
+        !is_paused && self.obstacle(job, &head).is_none() && self.track(job)
     }
 
-    /// Returns why a waiting task does not start although a real queue would assign it.
-    pub(super) fn obstacle(&self, task: &TaskId, head: &TaskHead) -> Option<String> {
+    /// Returns why a waiting job does not start although a real queue would assign it.
+    pub(super) fn obstacle(&self, job: &JobId, head: &JobHead) -> Option<String> {
         if !self.is_eager {
             Some("recording mode runs no jobs".to_owned())
         } else if head.attempt > MAX_ATTEMPTS {
             Some(format!("eager mode makes at most {MAX_ATTEMPTS} attempts"))
         } else {
-            self.tasks.get(task)?.skipped.clone()
+            self.jobs.get(job)?.skipped.clone()
         }
     }
 }

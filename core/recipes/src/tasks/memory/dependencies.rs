@@ -1,4 +1,4 @@
-//! Takes the part of the master for the tasks of a queue in memory that depend on other tasks.
+//! Takes the part of the master for the jobs of a queue in memory that depend on other jobs.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use bytes::Bytes;
 use pinfold_client::Stat;
 use rustc_hash::FxHashMap;
 
-use super::queue::StoredTask;
+use super::queue::StoredJob;
 use super::{Agenda, MemoryQueue};
 use crate::base::payload::split;
 use crate::tasks::master::step::{Consequence, Ending, Finding, Step, WaitingRecord, Work};
@@ -14,12 +14,12 @@ use crate::tasks::operations::inputs::{Unresolved, insert_results, json_result, 
 use crate::tasks::operations::locate::Location;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::pointers::PLACEHOLDER;
-use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::record::{JobHead, JobId};
 
 impl MemoryQueue {
-    /// Enters a waiting task into the graph. Returns `true` if it waits for no other task.
-    pub(super) fn track(&mut self, task: &TaskId) -> bool {
-        let (Some(id), Some((head, _))) = (CompactId::of(task), self.waiting_task(task)) else {
+    /// Enters a waiting job into the graph. Returns `true` if it waits for no other job.
+    pub(super) fn track(&mut self, job: &JobId) -> bool {
+        let (Some(id), Some((head, _))) = (CompactId::of(job), self.waiting_job(job)) else {
             return false;
         };
         self.graph.track(id, &head, self.instant.into())
@@ -30,80 +30,76 @@ impl MemoryQueue {
         loop {
             agenda.ready.extend(self.graph.take_unblocked().into_iter().map(CompactId::expand));
             let is_unfinished =
-                |task: &TaskId| self.tasks.get(task).is_some_and(StoredTask::is_unfinished);
+                |job: &JobId| self.jobs.get(job).is_some_and(StoredJob::is_unfinished);
             let steps = self.graph.take_steps(is_unfinished);
             if steps.is_empty() {
                 return;
             }
-            for Step { task, work } in steps {
-                let finding = self.run_step(agenda, task, work);
-                self.graph.on_step(task, Some(finding), self.instant);
+            for Step { job, work } in steps {
+                let finding = self.run_step(agenda, job, work);
+                self.graph.on_step(job, Some(finding), self.instant);
             }
         }
     }
 
-    fn run_step(&mut self, agenda: &mut Agenda, task: CompactId, work: Work) -> Finding {
+    fn run_step(&mut self, agenda: &mut Agenda, job: CompactId, work: Work) -> Finding {
         match work {
             Work::LookUp => {
-                return match self.record(&task.expand()) {
+                return match self.record(&job.expand()) {
                     Some(Location::Done(..)) => Finding::Done { age: Duration::ZERO },
                     Some(Location::Dead(..)) => Finding::Ended(Ending::Dead),
                     Some(_) => Finding::Unfinished,
-                    None if self.expired.contains(&task.expand()) => Finding::Expired,
+                    None if self.expired.contains(&job.expand()) => Finding::Expired,
                     None => Finding::Ended(Ending::Missing),
                 };
             }
-            Work::Forward(input) => match (self.dependent(task, input), self.result_of(input)) {
+            Work::Forward(input) => match (self.dependent(job, input), self.result_of(input)) {
                 (Some(waiting), Some(result)) => {
                     let ops = waiting.forward_ops(&self.creator, &self.layout, result, self.now_ms);
-                    self.write(agenda, &waiting.task, ops);
+                    self.write(agenda, &waiting.job, ops);
                 }
-                _ => self.fail(agenda, task, input, &Consequence::of_missing(input)),
+                _ => self.fail(agenda, job, input, &Consequence::of_missing(input)),
             },
             Work::BreakCycle(input) => {
-                self.fail(agenda, task, input, &Consequence::of_cycle(task, input));
+                self.fail(agenda, job, input, &Consequence::of_cycle(job, input));
             }
             Work::Fail { dependents, .. } => {
-                let consequence = match self.dead_task(&task.expand()) {
-                    Some(letter) => Consequence::of_dead_letter(task, letter.head, 0),
-                    None => Consequence::of_missing(task),
+                let consequence = match self.dead_job(&job.expand()) {
+                    Some(letter) => Consequence::of_dead_letter(job, letter.head, 0),
+                    None => Consequence::of_missing(job),
                 };
                 for dependent in dependents {
-                    self.fail(agenda, dependent, task, &consequence);
+                    self.fail(agenda, dependent, job, &consequence);
                 }
             }
         }
         Finding::Written
     }
 
-    /// Returns `task` if it is waiting for `input`.
-    fn dependent(&self, task: CompactId, input: CompactId) -> Option<WaitingRecord> {
-        let Location::Waiting(data, _) = self.record(&task.expand())? else { return None };
-        WaitingRecord::waiting_for(input, task.expand(), data, Stat::default())
+    /// Returns `job` if it is waiting for `input`.
+    fn dependent(&self, job: CompactId, input: CompactId) -> Option<WaitingRecord> {
+        let Location::Waiting(data, _) = self.record(&job.expand())? else { return None };
+        WaitingRecord::waiting_for(input, job.expand(), data, Stat::default())
     }
 
-    fn fail(&mut self, agenda: &mut Agenda, task: CompactId, input: CompactId, why: &Consequence) {
-        if let Some(waiting) = self.dependent(task, input) {
+    fn fail(&mut self, agenda: &mut Agenda, job: CompactId, input: CompactId, why: &Consequence) {
+        if let Some(waiting) = self.dependent(job, input) {
             let ops = waiting.failure_ops(&self.creator, &self.layout, input, why, self.now_ms);
-            self.write(agenda, &waiting.task, ops);
+            self.write(agenda, &waiting.job, ops);
         }
     }
 
-    fn result_record(&self, task: CompactId) -> Option<&Bytes> {
-        let Location::Done(data, _) = self.record(&task.expand())? else { return None };
+    fn result_record(&self, job: CompactId) -> Option<&Bytes> {
+        let Location::Done(data, _) = self.record(&job.expand())? else { return None };
         Some(data)
     }
 
-    fn result_of(&self, task: CompactId) -> Option<Bytes> {
-        Some(split(self.result_record(task)?).ok()?.1)
+    fn result_of(&self, job: CompactId) -> Option<Bytes> {
+        Some(split(self.result_record(job)?).ok()?.1)
     }
 
     /// Returns the payload that a handler receives.
-    pub(super) fn with_results(
-        &self,
-        head: &TaskHead,
-        payload: &[u8],
-    ) -> Result<Bytes, Unresolved> {
+    pub(super) fn with_results(&self, head: &JobHead, payload: &[u8]) -> Result<Bytes, Unresolved> {
         fill(head, payload, |input| {
             let is_usable = |record: &&Location| {
                 matches!(record, Location::Done(..)) || head.options.links.accepts_failure_of(input)
@@ -115,7 +111,7 @@ impl MemoryQueue {
     /// Inserts the results that exist so far, and also returns the inputs that have none.
     pub(super) fn with_available_results(
         &self,
-        head: &TaskHead,
+        head: &JobHead,
         payload: &Bytes,
     ) -> (Bytes, Vec<CompactId>) {
         let mut pending = head.options.links.outputs();
@@ -132,7 +128,7 @@ impl MemoryQueue {
 }
 
 fn fill(
-    head: &TaskHead,
+    head: &JobHead,
     payload: &[u8],
     value_of: impl Fn(CompactId) -> Result<Bytes, Unresolved>,
 ) -> Result<Bytes, Unresolved> {

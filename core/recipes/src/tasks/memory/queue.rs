@@ -6,17 +6,17 @@ use bytes::Bytes;
 use pinfold_client::{EventKind, MultiOp, Stat};
 use tokio::time::Instant;
 
-use super::submission::NewTask;
+use super::submission::NewJob;
 use super::{Agenda, Step};
 use crate::base::payload::decode;
-use crate::tasks::handles::progress::TaskProgress;
+use crate::tasks::handles::progress::JobProgress;
 use crate::tasks::layout::{Creator, Layout, QueueNode};
 use crate::tasks::master::graph::Graph;
 use crate::tasks::model::schedule::record::ScheduleRecord;
-use crate::tasks::operations::dead_letter::{DeadTask, NewDeadLetter, last_trace};
-use crate::tasks::operations::failure_task::FailureTask;
+use crate::tasks::operations::dead_letter::{DeadJob, NewDeadLetter, last_trace};
+use crate::tasks::operations::failure_task::FailureJob;
 use crate::tasks::operations::locate::Location;
-use crate::tasks::record::{Cause, TaskHead, TaskId};
+use crate::tasks::record::{Cause, JobHead, JobId};
 
 /// A task queue in memory. See the [module documentation](super).
 #[derive(Debug)]
@@ -25,17 +25,17 @@ pub struct MemoryQueue {
     pub(super) creator: Creator,
     pub(super) is_eager: bool,
     pub(super) is_paused: bool,
-    pub(super) paused_functions: HashSet<String>,
+    pub(super) paused_tasks: HashSet<String>,
     pub(super) now_ms: i64,
-    pub(super) tasks: BTreeMap<TaskId, StoredTask>,
-    /// The last task that was stored with each key. The key is free if that task was forgotten.
-    pub(super) keys: HashMap<String, TaskId>,
-    /// The task that was submitted with each receipt.
-    pub(super) receipts: HashMap<String, TaskId>,
-    /// The number of tasks that have been created.
+    pub(super) jobs: BTreeMap<JobId, StoredJob>,
+    /// The last job that was stored with each key. The key is free if that job was forgotten.
+    pub(super) keys: HashMap<String, JobId>,
+    /// The job that was submitted with each receipt.
+    pub(super) receipts: HashMap<String, JobId>,
+    /// The number of jobs that have been created.
     pub(super) created: u64,
-    /// The tasks whose results have been forgotten.
-    pub(super) expired: HashSet<TaskId>,
+    /// The jobs whose results have been forgotten.
+    pub(super) expired: HashSet<JobId>,
     pub(super) schedules: BTreeMap<String, ScheduleRecord>,
     /// The number of records that have been written, which stands in for the zxid.
     writes: i64,
@@ -44,34 +44,34 @@ pub struct MemoryQueue {
     pub(super) instant: Instant,
 }
 
-/// The state of one task.
+/// The state of one job.
 #[derive(Debug)]
-pub(super) struct StoredTask {
+pub(super) struct StoredJob {
     pub(super) record: Location,
     /// The fencing token of the latest attempt.
     pub(super) token: i64,
-    pub(super) progress: Option<TaskProgress>,
-    /// Why the task has not run although it was ready. It stays waiting until the queue is resumed.
+    pub(super) progress: Option<JobProgress>,
+    /// Why the job has not run although it was ready. It stays waiting until the queue is resumed.
     pub(super) skipped: Option<String>,
 }
 
-impl StoredTask {
+impl StoredJob {
     pub(super) fn is_unfinished(&self) -> bool {
         matches!(self.record, Location::Waiting(..) | Location::Assigned { .. })
     }
 }
 
 impl MemoryQueue {
-    /// Creates an empty queue. Only an eager queue asks its callers to run tasks.
+    /// Creates an empty queue. Only an eager queue asks its callers to run jobs.
     pub fn new(root: &str, is_eager: bool) -> MemoryQueue {
         MemoryQueue {
             layout: Layout::new(root),
             creator: Creator::in_memory(),
             is_eager,
             is_paused: false,
-            paused_functions: HashSet::new(),
+            paused_tasks: HashSet::new(),
             now_ms: 0,
-            tasks: BTreeMap::new(),
+            jobs: BTreeMap::new(),
             keys: HashMap::new(),
             receipts: HashMap::new(),
             created: 0,
@@ -95,11 +95,8 @@ impl MemoryQueue {
                 return Some(change);
             }
             match agenda.ready.pop_front() {
-                Some(task) if self.can_start(&task) => {
-                    return Some(Step::Ready {
-                        name: self.name_of(&task)?,
-                        task: task.to_string(),
-                    });
+                Some(job) if self.can_start(&job) => {
+                    return Some(Step::Ready { name: self.name_of(&job)?, job: job.to_string() });
                 }
                 Some(_) => {}
                 None => {
@@ -110,16 +107,16 @@ impl MemoryQueue {
         }
     }
 
-    /// Cancels a task like [`crate::TaskQueue::cancel`].
-    pub fn cancel(&mut self, agenda: &mut Agenda, task: &TaskId, reason: &str) -> bool {
-        let (worker, data) = match self.record(task) {
+    /// Cancels a job like [`crate::TaskQueue::cancel`].
+    pub fn cancel(&mut self, agenda: &mut Agenda, job: &JobId, reason: &str) -> bool {
+        let (worker, data) = match self.record(job) {
             Some(Location::Waiting(data, _)) => ("", data),
             Some(Location::Assigned { worker, data, .. }) => (worker.as_str(), data),
             _ => return false,
         };
-        let Ok((head, payload)) = decode::<TaskHead>(data) else { return false };
+        let Ok((head, payload)) = decode::<JobHead>(data) else { return false };
         let letter = NewDeadLetter {
-            task,
+            job,
             head: &head,
             payload: &payload,
             worker,
@@ -131,20 +128,20 @@ impl MemoryQueue {
             now_ms: self.now_ms,
         };
         let ops = letter.ops(&self.creator, &self.layout);
-        self.write(agenda, task, ops);
+        self.write(agenda, job, ops);
         self.follow_dependencies(agenda);
         true
     }
 
-    /// Deletes a finished task and frees its key, like [`crate::TaskQueue::forget`].
-    pub fn forget(&mut self, task: &TaskId) -> bool {
-        if let Some(Location::Done(..)) = self.record(task) {
-            self.expired.insert(task.clone());
+    /// Deletes a finished job and frees its key, like [`crate::TaskQueue::forget`].
+    pub fn forget(&mut self, job: &JobId) -> bool {
+        if let Some(Location::Done(..)) = self.record(job) {
+            self.expired.insert(job.clone());
         }
-        if let Some(letter) = self.dead_task(task) {
+        if let Some(letter) = self.dead_job(job) {
             self.receipts.remove(&letter.head.id);
         }
-        self.is_finished(task) && self.tasks.remove(task).is_some()
+        self.is_finished(job) && self.jobs.remove(job).is_some()
     }
 
     /// Keeps further attempts from starting.
@@ -152,39 +149,39 @@ impl MemoryQueue {
         self.is_paused = true;
     }
 
-    /// Ends a pause, and leaves all tasks that can run to the caller.
+    /// Ends a pause, and leaves all jobs that can run to the caller.
     pub fn resume(&mut self, agenda: &mut Agenda) {
         if std::mem::take(&mut self.is_paused) {
-            for (task, entry) in &mut self.tasks {
+            for (job, entry) in &mut self.jobs {
                 entry.skipped = None;
-                agenda.ready.push_back(task.clone());
+                agenda.ready.push_back(job.clone());
             }
         }
     }
 
-    pub(super) fn record(&self, task: &TaskId) -> Option<&Location> {
-        Some(&self.tasks.get(task)?.record)
+    pub(super) fn record(&self, job: &JobId) -> Option<&Location> {
+        Some(&self.jobs.get(job)?.record)
     }
 
-    pub(super) fn is_finished(&self, task: &TaskId) -> bool {
-        self.tasks.get(task).is_some_and(|entry| !entry.is_unfinished())
+    pub(super) fn is_finished(&self, job: &JobId) -> bool {
+        self.jobs.get(job).is_some_and(|entry| !entry.is_unfinished())
     }
 
-    /// Returns the header and the payload of a task if it is waiting.
-    pub(super) fn waiting_task(&self, task: &TaskId) -> Option<(TaskHead, Bytes)> {
-        let Location::Waiting(data, _) = self.record(task)? else { return None };
+    /// Returns the header and the payload of a job if it is waiting.
+    pub(super) fn waiting_job(&self, job: &JobId) -> Option<(JobHead, Bytes)> {
+        let Location::Waiting(data, _) = self.record(job)? else { return None };
         decode(data).ok()
     }
 
-    pub(super) fn dead_task(&self, task: &TaskId) -> Option<DeadTask> {
-        let Location::Dead(data, stat) = self.record(task)? else { return None };
-        Some(DeadTask::decode(task.clone(), data.clone(), *stat))
+    pub(super) fn dead_job(&self, job: &JobId) -> Option<DeadJob> {
+        let Location::Dead(data, stat) = self.record(job)? else { return None };
+        Some(DeadJob::decode(job.clone(), data.clone(), *stat))
     }
 
-    /// Moves `task` to the znode that `ops` would create on the servers.
+    /// Moves `job` to the znode that `ops` would create on the servers.
     ///
     /// The caller must call [`MemoryQueue::follow_dependencies`] after its last write.
-    pub(super) fn write(&mut self, agenda: &mut Agenda, task: &TaskId, ops: Vec<MultiOp>) {
+    pub(super) fn write(&mut self, agenda: &mut Agenda, job: &JobId, ops: Vec<MultiOp>) {
         let written = ops.into_iter().rev().find_map(|op| match op {
             MultiOp::Create { path, data, .. } | MultiOp::SetData { path, data, .. } => {
                 Some((self.layout.parse_path(&path)?, data?))
@@ -193,7 +190,7 @@ impl MemoryQueue {
         });
         let Some((node, data)) = written else { return };
 
-        let previous = self.tasks.remove(task);
+        let previous = self.jobs.remove(job);
         let (mut token, progress) =
             previous.map_or((0, None), |entry| (entry.token, entry.progress));
         self.writes += 1;
@@ -208,28 +205,28 @@ impl MemoryQueue {
             QueueNode::Dead(_) => (Location::Dead(data, stat), None),
             _ => (Location::Waiting(data, stat), progress),
         };
-        self.tasks.insert(task.clone(), StoredTask { record, token, progress, skipped: None });
+        self.jobs.insert(job.clone(), StoredJob { record, token, progress, skipped: None });
 
         self.graph.on_event(&node, EventKind::Created, self.instant);
-        if self.track(task) {
-            agenda.ready.push_back(task.clone());
-        } else if let Some(letter) = self.dead_task(task) {
+        if self.track(job) {
+            agenda.ready.push_back(job.clone());
+        } else if let Some(letter) = self.dead_job(job) {
             self.on_dead_letter(agenda, letter);
         }
     }
 
-    fn on_dead_letter(&mut self, agenda: &mut Agenda, DeadTask { task, head, .. }: DeadTask) {
-        let handler = FailureTask::of(&task, &head);
+    fn on_dead_letter(&mut self, agenda: &mut Agenda, DeadJob { job, head, .. }: DeadJob) {
+        let handler = FailureJob::of(&job, &head);
         agenda.changes.push_back(Step::Dead {
-            task: task.to_string(),
-            name: self.name_of(&task).unwrap_or_default(),
+            job: job.to_string(),
+            name: self.name_of(&job).unwrap_or_default(),
             cause: head.cause,
             reason: head.reason,
             trace: head.trace,
             input: head.failed_input.map(|input| input.expand().to_string()),
         });
-        if let Some(FailureTask { head, payload, policy }) = handler {
-            self.submit_one(agenda, NewTask { head, payload, policy }, None);
+        if let Some(FailureJob { head, payload, policy }) = handler {
+            self.submit_one(agenda, NewJob { head, payload, policy }, None);
         }
     }
 }

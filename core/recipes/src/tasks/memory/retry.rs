@@ -1,28 +1,28 @@
-//! Retries the tasks of a queue in memory.
+//! Retries the jobs of a queue in memory.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use super::{Agenda, MemoryQueue};
 use crate::tasks::operations::retry::causes::{Causes, Fate};
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
 
 impl MemoryQueue {
-    /// Retries a task like [`crate::TaskQueue::retry`].
-    pub fn retry(&mut self, agenda: &mut Agenda, task: &TaskId) -> bool {
-        self.retry_many(agenda, std::slice::from_ref(task)).contains(task)
+    /// Retries a job like [`crate::TaskQueue::retry`].
+    pub fn retry(&mut self, agenda: &mut Agenda, job: &JobId) -> bool {
+        self.retry_many(agenda, std::slice::from_ref(job)).contains(job)
     }
 
-    /// Retries `tasks` together, and returns all tasks that it has revived.
-    pub(super) fn retry_many(&mut self, agenda: &mut Agenda, tasks: &[TaskId]) -> HashSet<TaskId> {
-        let mut causes = Causes::of(tasks.iter().filter_map(CompactId::of));
+    /// Retries `jobs` together, and returns all jobs that it has revived.
+    pub(super) fn retry_many(&mut self, agenda: &mut Agenda, jobs: &[JobId]) -> HashSet<JobId> {
+        let mut causes = Causes::of(jobs.iter().filter_map(CompactId::of));
         while let Some(next) = causes.next_reads(1).pop() {
             causes.add(next, self.fate(&next.expand()));
         }
 
         let mut failed_by = HashMap::<_, Vec<_>>::new();
-        for letter in self.tasks.keys().filter_map(|task| self.dead_task(task)) {
-            failed_by.entry(letter.head.failed_input).or_default().push(letter.task);
+        for letter in self.jobs.keys().filter_map(|job| self.dead_job(job)) {
+            failed_by.entry(letter.head.failed_input).or_default().push(letter.job);
         }
 
         let origins = causes.origins().into_iter();
@@ -30,9 +30,9 @@ impl MemoryQueue {
             origins.map(|(id, origin)| (id.expand(), origin.drops_output)).collect();
         let mut revived = HashSet::new();
         while let Some((next, drops_output)) = todo.pop_front() {
-            let Some(letter) = self.dead_task(&next) else { continue };
+            let Some(letter) = self.dead_job(&next) else { continue };
             let head = letter.retry_head(drops_output, self.now_ms);
-            // A replaced task returns without its key.
+            // A replaced job returns without its key.
             if !head.options.replaces && !self.take_key(&head.options.key, &next) {
                 continue;
             }
@@ -46,20 +46,20 @@ impl MemoryQueue {
         revived
     }
 
-    fn fate(&self, task: &TaskId) -> Fate {
-        match self.dead_task(task) {
+    fn fate(&self, job: &JobId) -> Fate {
+        match self.dead_job(job) {
             Some(letter) => Fate::Dead(Box::new(letter)),
-            None if self.tasks.contains_key(task) => Fate::Alive,
-            None if self.expired.contains(task) => Fate::Expired,
+            None if self.jobs.contains_key(job) => Fate::Alive,
+            None if self.expired.contains(job) => Fate::Expired,
             None => Fate::Discarded,
         }
     }
 
-    /// Gives `key` to the failed `task`. Returns `false` if an unfinished task has the key.
-    fn take_key(&mut self, key: &str, task: &TaskId) -> bool {
+    /// Gives `key` to the failed `job`. Returns `false` if an unfinished job has the key.
+    fn take_key(&mut self, key: &str, job: &JobId) -> bool {
         let is_free = self.holder(key).is_none_or(|holder| self.is_finished(holder));
         if is_free && !key.is_empty() {
-            self.keys.insert(key.to_owned(), task.clone());
+            self.keys.insert(key.to_owned(), job.clone());
         }
         is_free
     }

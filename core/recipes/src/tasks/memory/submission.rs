@@ -1,4 +1,4 @@
-//! Submits tasks to a queue in memory.
+//! Submits jobs to a queue in memory.
 
 use std::collections::VecDeque;
 
@@ -12,36 +12,36 @@ use crate::tasks::handles::batch::{CallOrder, JobBatch};
 use crate::tasks::model::options::key_policy::{HolderStage, KeyDecision, KeyPolicy};
 use crate::tasks::operations::inputs::missing_input;
 use crate::tasks::operations::submission::{
-    SubmittedTask, check_payload_of_batch, is_first_attempt,
+    SubmittedJob, check_payload_of_batch, is_first_attempt,
 };
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::record::{JobHead, JobId};
 
-/// A valid batch whose tasks have not all been stored.
+/// A valid batch whose jobs have not all been stored.
 #[derive(Debug)]
 pub(super) struct PendingBatch {
-    unstored: VecDeque<NewTask>,
-    stored: Vec<SubmittedTask>,
+    unstored: VecDeque<NewJob>,
+    stored: Vec<SubmittedJob>,
     order: CallOrder,
 }
 
 #[derive(Debug)]
-pub(super) struct NewTask {
-    pub(super) head: TaskHead,
+pub(super) struct NewJob {
+    pub(super) head: JobHead,
     pub(super) payload: Bytes,
     pub(super) policy: KeyPolicy,
 }
 
 impl MemoryQueue {
-    /// Accepts or rejects a batch as a whole. Its tasks are stored as the caller takes its steps.
+    /// Accepts or rejects a batch as a whole. Its jobs are stored as the caller takes its steps.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` like [`crate::TaskQueue::submit_batch_with`].
     pub fn submit(&self, agenda: &mut Agenda, batch: JobBatch) -> Result<(), Error> {
-        let JobBatch { tasks, order, .. } = batch;
-        let count = tasks.len();
+        let JobBatch { jobs, order, .. } = batch;
+        let count = jobs.len();
         let mut unstored = VecDeque::new();
-        for (index, (payload, options)) in tasks.into_iter().enumerate() {
+        for (index, (payload, options)) in jobs.into_iter().enumerate() {
             let policy = options.key_policy()?;
             let mut head = options.head(&payload, self.now_ms, MAX_PAYLOAD)?;
             let holder = options.key.as_ref().and_then(|key| self.name_of(self.holder(key)?));
@@ -64,85 +64,85 @@ impl MemoryQueue {
             expired.retain(|input| self.expired.contains(&input.expand()));
             head.options.links = head.options.links.without_after(&expired);
             check_payload_of_batch(&self.layout, index, count, &payload, MAX_PAYLOAD)?;
-            unstored.push_back(NewTask { head, payload, policy });
+            unstored.push_back(NewJob { head, payload, policy });
         }
 
         agenda.batch = Some(PendingBatch { unstored, stored: Vec::new(), order });
         Ok(())
     }
 
-    /// Submits the next task of `batch`, or reports the IDs if none is left.
+    /// Submits the next job of `batch`, or reports the IDs if none is left.
     pub(super) fn continue_batch(&mut self, agenda: &mut Agenda, mut batch: PendingBatch) {
         let Some(new) = batch.unstored.pop_front() else {
-            let tasks = batch.order.task_of_each_call(batch.stored).into_iter();
-            let (tasks, existed) = tasks.map(|task| (task.id.to_string(), task.existed)).unzip();
-            return agenda.changes.push_back(Step::Submitted { tasks, existed });
+            let jobs = batch.order.job_of_each_call(batch.stored).into_iter();
+            let (jobs, existed) = jobs.map(|job| (job.id.to_string(), job.existed)).unzip();
+            return agenda.changes.push_back(Step::Submitted { jobs, existed });
         };
         let call = batch.order.call_of(batch.stored.len());
         let receipt = new.head.id.clone();
-        let known = self.receipts.get(&receipt).cloned().map(SubmittedTask::found);
-        let task = known.unwrap_or_else(|| self.submit_one(agenda, new, Some(call)));
+        let known = self.receipts.get(&receipt).cloned().map(SubmittedJob::found);
+        let job = known.unwrap_or_else(|| self.submit_one(agenda, new, Some(call)));
         if !receipt.is_empty() {
-            self.receipts.insert(receipt, task.id.clone());
+            self.receipts.insert(receipt, job.id.clone());
         }
         self.follow_dependencies(agenda);
-        batch.stored.push(task);
+        batch.stored.push(job);
         agenda.batch = Some(batch);
     }
 
-    /// Applies the policy of a task's key. `call` is the task's position in the caller's batch.
+    /// Applies the policy of a job's key. `call` is the job's position in the caller's batch.
     pub(super) fn submit_one(
         &mut self,
         agenda: &mut Agenda,
-        new: NewTask,
+        new: NewJob,
         call: Option<usize>,
-    ) -> SubmittedTask {
-        let NewTask { mut head, payload, policy } = new;
+    ) -> SubmittedJob {
+        let NewJob { mut head, payload, policy } = new;
         let key = Some(head.options.key.clone()).filter(|key| !key.is_empty());
         head.history.submitted_ms = self.now_ms;
         let holder = key.as_ref().and_then(|key| self.holder(key)).cloned();
-        let task = match holder.map(|task| (policy.decide(self.stage_of(&task)), task)) {
-            Some((KeyDecision::Keep, task)) => return SubmittedTask::found(task),
-            Some((KeyDecision::Replace, task)) => SubmittedTask::found(task),
-            Some((KeyDecision::TakeOver, _)) | None => SubmittedTask::created(self.new_id()),
+        let job = match holder.map(|job| (policy.decide(self.stage_of(&job)), job)) {
+            Some((KeyDecision::Keep, job)) => return SubmittedJob::found(job),
+            Some((KeyDecision::Replace, job)) => SubmittedJob::found(job),
+            Some((KeyDecision::TakeOver, _)) | None => SubmittedJob::created(self.new_id()),
         };
-        self.keys.extend(key.map(|key| (key, task.id.clone())));
-        self.store(agenda, &task.id, &head, &payload, call);
-        task
+        self.keys.extend(key.map(|key| (key, job.id.clone())));
+        self.store(agenda, &job.id, &head, &payload, call);
+        job
     }
 
-    /// Returns the task that has `key`.
-    pub(super) fn holder(&self, key: &str) -> Option<&TaskId> {
-        self.keys.get(key).filter(|task| self.tasks.contains_key(*task))
+    /// Returns the job that has `key`.
+    pub(super) fn holder(&self, key: &str) -> Option<&JobId> {
+        self.keys.get(key).filter(|job| self.jobs.contains_key(*job))
     }
 
-    fn stage_of(&self, holder: &TaskId) -> HolderStage {
-        match self.waiting_task(holder) {
+    fn stage_of(&self, holder: &JobId) -> HolderStage {
+        match self.waiting_job(holder) {
             Some((head, _)) if is_first_attempt(&head) => HolderStage::Unstarted,
             _ if self.is_finished(holder) => HolderStage::Finished,
             _ => HolderStage::Started,
         }
     }
 
-    fn new_id(&mut self) -> TaskId {
+    fn new_id(&mut self) -> JobId {
         self.created += 1;
-        TaskId::parse(&format!("t-{:010}", self.created - 1)).expect("digits form a valid task ID")
+        JobId::parse(&format!("t-{:010}", self.created - 1)).expect("digits form a valid task ID")
     }
 
-    /// Creates or replaces a waiting task. `call` is its position in the caller's batch.
+    /// Creates or replaces a waiting job. `call` is its position in the caller's batch.
     fn store(
         &mut self,
         agenda: &mut Agenda,
-        task: &TaskId,
-        head: &TaskHead,
+        job: &JobId,
+        head: &JobHead,
         payload: &Bytes,
         call: Option<usize>,
     ) {
-        self.write(agenda, task, self.creator.task_ops(self.layout.task(task), head, payload));
+        self.write(agenda, job, self.creator.job_ops(self.layout.job(job), head, payload));
         let (payload, pending) = self.with_available_results(head, payload);
         agenda.changes.push_back(Step::Stored {
-            task: task.to_string(),
-            name: self.name_of(task).unwrap_or_default(),
+            job: job.to_string(),
+            name: self.name_of(job).unwrap_or_default(),
             call,
             metadata: head.options.metadata.clone(),
             pending: pending.into_iter().map(|input| input.expand().to_string()).collect(),

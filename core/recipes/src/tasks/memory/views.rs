@@ -1,61 +1,59 @@
-//! Describes the tasks of a queue in memory, in the types that a real queue returns.
+//! Describes the jobs of a queue in memory, in the types that a real queue returns.
 
 use pinfold_client::{Error, Stat};
 
 use super::MemoryQueue;
 use crate::tasks::handles::results::parse_result;
-use crate::tasks::inspect::{JobCounts, JobFilter, JobView, KeyedTask};
+use crate::tasks::inspect::{JobCounts, JobFilter, JobView, KeyedJob};
 use crate::tasks::layout::RecordKind;
 use crate::tasks::model::state::{Facts, Holder, Inputs, Standing, classify};
-use crate::tasks::model::task::FoundTask;
+use crate::tasks::model::task::FoundJob;
 use crate::tasks::model::waiting::{Restrictions, WaitReason, Workforce, explain};
 use crate::tasks::operations::locate::Location;
-use crate::{
-    Cause, DeadLetter, FunctionControl, FunctionLimit, TaskId, TaskProgress, TaskResult, TaskStatus,
-};
+use crate::{Cause, DeadLetter, JobId, JobProgress, JobResult, JobStatus, TaskControl, TaskLimit};
 
 impl MemoryQueue {
-    /// Returns the name of a task's function, or `None` if the task does not exist.
-    pub fn name_of(&self, task: &TaskId) -> Option<String> {
-        Some(self.found(task)?.function().to_owned())
+    /// Returns the name of a job's task, or `None` if the job does not exist.
+    pub fn name_of(&self, job: &JobId) -> Option<String> {
+        Some(self.found(job)?.task().to_owned())
     }
 
-    /// Returns the status of a task like [`crate::TaskQueue::status`].
-    pub fn status(&self, task: &TaskId) -> Option<TaskStatus> {
-        let found = self.found(task)?;
+    /// Returns the status of a job like [`crate::TaskQueue::status`].
+    pub fn status(&self, job: &JobId) -> Option<JobStatus> {
+        let found = self.found(job)?;
         let wait = self.wait_reason(&found, self.standing(&found));
-        Some(TaskStatus::new(found, wait))
+        Some(JobStatus::new(found, wait))
     }
 
-    /// Returns the outcome of a finished task like [`crate::TaskQueue::result_with_cause`].
-    pub fn result(&self, task: &TaskId) -> Option<(TaskResult, Option<Cause>)> {
-        match self.record(task)? {
-            Location::Done(data, _) => Some(parse_result(task.clone(), RecordKind::Done, data)),
-            Location::Dead(data, _) => Some(parse_result(task.clone(), RecordKind::Dead, data)),
+    /// Returns the outcome of a finished job like [`crate::TaskQueue::result_with_cause`].
+    pub fn result(&self, job: &JobId) -> Option<(JobResult, Option<Cause>)> {
+        match self.record(job)? {
+            Location::Done(data, _) => Some(parse_result(job.clone(), RecordKind::Done, data)),
+            Location::Dead(data, _) => Some(parse_result(job.clone(), RecordKind::Dead, data)),
             _ => None,
         }
     }
 
-    /// Returns the dead letter of a task, if it has one.
-    pub fn dead_letter(&self, task: &TaskId) -> Option<DeadLetter> {
-        Some(self.dead_task(task)?.into_letter())
+    /// Returns the dead letter of a job, if it has one.
+    pub fn dead_letter(&self, job: &JobId) -> Option<DeadLetter> {
+        Some(self.dead_job(job)?.into_letter())
     }
 
-    /// Returns the latest progress report of an unfinished task.
-    pub fn last_progress(&self, task: &TaskId) -> Option<TaskProgress> {
-        self.tasks.get(task)?.progress.clone()
+    /// Returns the latest progress report of an unfinished job.
+    pub fn last_progress(&self, job: &JobId) -> Option<JobProgress> {
+        self.jobs.get(job)?.progress.clone()
     }
 
-    /// Describes the task that has `key` like [`KeyedTask::find`].
-    pub fn find(&self, key: &str) -> Option<KeyedTask> {
+    /// Describes the job that has `key` like [`KeyedJob::find`].
+    pub fn find(&self, key: &str) -> Option<KeyedJob> {
         let found = self.found(self.holder(key)?)?;
         let standing = self.standing(&found);
-        Some(KeyedTask::new(found, standing))
+        Some(KeyedJob::new(found, standing))
     }
 
     /// Describes a job like [`crate::tasks::inspect::JobReader::job`].
-    pub fn job(&self, task: &TaskId) -> Option<JobView> {
-        let found = self.found(task)?;
+    pub fn job(&self, job: &JobId) -> Option<JobView> {
+        let found = self.found(job)?;
         let standing = self.standing(&found);
         let wait = self.wait_reason(&found, standing);
         Some(JobView::new(found, standing).waiting_for(wait))
@@ -78,15 +76,15 @@ impl MemoryQueue {
 
     /// Counts the jobs in each state.
     pub fn counts(&self) -> JobCounts {
-        let jobs = self.tasks.keys().filter_map(|task| self.found(task));
+        let jobs = self.jobs.keys().filter_map(|job| self.found(job));
         JobCounts::of(jobs.map(|found| self.standing(&found).state()), self.is_paused)
     }
 
-    pub(super) fn found(&self, task: &TaskId) -> Option<FoundTask> {
-        Some(self.record(task)?.clone().decode(task.clone()))
+    pub(super) fn found(&self, job: &JobId) -> Option<FoundJob> {
+        Some(self.record(job)?.clone().decode(job.clone()))
     }
 
-    pub(super) fn standing(&self, found: &FoundTask) -> Standing {
+    pub(super) fn standing(&self, found: &FoundJob) -> Standing {
         let mut inputs = Inputs::default();
         for input in found.head.awaited() {
             match self.record(&input.expand()) {
@@ -107,10 +105,10 @@ impl MemoryQueue {
         classify(found, &Facts { now_ms: self.now_ms, inputs, holder: Some(&holder) })
     }
 
-    fn wait_reason(&self, found: &FoundTask, standing: Standing) -> Option<WaitReason> {
+    fn wait_reason(&self, found: &FoundJob, standing: Standing) -> Option<WaitReason> {
         let workforce = Workforce { is_paused: self.is_paused, ..Workforce::default() };
-        let is_paused = self.paused_functions.contains(found.function());
-        let control = FunctionControl::new(is_paused, FunctionLimit::new());
+        let is_paused = self.paused_tasks.contains(found.task());
+        let control = TaskControl::new(is_paused, TaskLimit::new());
         let restrictions = Restrictions { control, ..Restrictions::default() };
         let real_reason = |standing| explain(found, standing, &workforce, &restrictions);
         match standing {

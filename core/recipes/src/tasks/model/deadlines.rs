@@ -2,9 +2,9 @@
 //!
 //! Each assignment has at most one timer. Until its start is known, the timer makes the master read
 //! the worker's start record, and withdraw the assignment if it is an overdue offer. From the start
-//! of the attempt, the timer enforces the task's own limits.
+//! of the attempt, the timer enforces the job's own limits.
 //!
-//! Most tasks finish before the master needs to know whether they have started. The master only
+//! Most jobs finish before the master needs to know whether they have started. The master only
 //! reads a start record for an offer that is large, has a short deadline, counts against a rate
 //! limit or has become overdue.
 
@@ -16,38 +16,38 @@ use tokio::time::Instant;
 
 use crate::tasks::model::offers::OFFER_TIMEOUT;
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{TaskId, Timeouts};
+use crate::tasks::record::{JobId, Timeouts};
 
 /// The time after which the master withdraws an offer. It gives a worker whose runtime still works
 /// the chance to return the offer itself.
 pub(crate) const WITHDRAWAL_DELAY: Duration = OFFER_TIMEOUT.saturating_add(Duration::from_secs(1));
 
 /// The length from which a limit may be enforced late by [`WITHDRAWAL_DELAY`], in milliseconds. The
-/// master then reads nothing about a task that finishes within that delay.
+/// master then reads nothing about a job that finishes within that delay.
 const LONG_LIMIT_MS: u64 = 10 * 60 * 1_000;
 
-/// The delay before a missed deadline is reported again, if the task is still being tracked.
+/// The delay before a missed deadline is reported again, if the job is still being tracked.
 ///
 /// Repeating the report is necessary because our first attempt to handle the deadline can fail. For
 /// example, the server rejects the request while a quota is full.
 pub(crate) const EXPIRY_RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// How long the master waits beyond a task's limits if its worker enforces them itself. The worker
+/// How long the master waits beyond a job's limits if its worker enforces them itself. The worker
 /// needs this time to stop the handler before the next attempt can start. Only a worker that does
-/// not handle marks then loses the task.
+/// not handle marks then loses the job.
 const SUPERVISOR_SLACK: Duration = Duration::from_secs(4);
 
 /// A worker's start record, and the czxids of its offers, which were read afterwards.
 #[derive(Debug)]
 pub(crate) struct FoundStarts {
     pub(crate) record: StartRecord,
-    pub(crate) czxids: Vec<(TaskId, i64)>,
+    pub(crate) czxids: Vec<(JobId, i64)>,
 }
 
-/// A task that has missed a deadline, with its worker and a human-readable reason.
+/// A job that has missed a deadline, with its worker and a human-readable reason.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Overdue {
-    pub(crate) task: TaskId,
+    pub(crate) job: JobId,
     pub(crate) worker: String,
     pub(crate) reason: String,
 }
@@ -58,7 +58,7 @@ pub(crate) struct TimeLimits {
     timeouts: Timeouts,
     /// The time that is added to each of the limits.
     slack: Duration,
-    /// The number that distinguishes this assignment from the task's others.
+    /// The number that distinguishes this assignment from the job's others.
     number: u32,
 }
 
@@ -107,13 +107,13 @@ enum Stage {
         check_at: Instant,
         /// `None` for an ordinary assignment, whose handler may be running.
         withdraw_at: Option<Instant>,
-        /// How long the task has been running if it was started before this master took over.
+        /// How long the job has been running if it was started before this master took over.
         age: Duration,
     },
     Running {
         close: Option<Instant>,
         beat: Option<Instant>,
-        /// Whether the task has missed its heartbeat deadline and has not reported progress since.
+        /// Whether the job has missed its heartbeat deadline and has not reported progress since.
         missed_heartbeat: bool,
     },
 }
@@ -134,7 +134,7 @@ struct WatchedOffer {
     /// is compared with many start records before it starts.
     czxid: Option<i64>,
     /// Whether this offer's czxid has been requested. A czxid that arrives before then belongs to
-    /// an earlier offer of the same task, and is ignored.
+    /// an earlier offer of the same job, and is ignored.
     is_looked_up: bool,
     is_overdue: bool,
 }
@@ -142,9 +142,9 @@ struct WatchedOffer {
 /// The assignments that have a deadline, ordered by expiry.
 #[derive(Debug, Default)]
 pub(crate) struct Deadlines {
-    tracked: FxHashMap<TaskId, Tracked>,
-    timers: BTreeSet<(Instant, TaskId)>,
-    watched: BTreeMap<String, BTreeMap<TaskId, WatchedOffer>>,
+    tracked: FxHashMap<JobId, Tracked>,
+    timers: BTreeSet<(Instant, JobId)>,
+    watched: BTreeMap<String, BTreeMap<JobId, WatchedOffer>>,
     /// The workers whose start record must be read.
     outdated: BTreeSet<String>,
     /// The workers whose start record is being read.
@@ -159,7 +159,7 @@ impl Deadlines {
     /// Starts tracking an offer that was made `age` ago.
     pub(crate) fn offer(
         &mut self,
-        task: &TaskId,
+        job: &JobId,
         worker: &str,
         limits: TimeLimits,
         age: Duration,
@@ -168,13 +168,13 @@ impl Deadlines {
     ) {
         let check_at = now + wait.check_delay.unwrap_or(WITHDRAWAL_DELAY).min(WITHDRAWAL_DELAY);
         let withdraw_at = Some(now + WITHDRAWAL_DELAY + wait.transfer_time);
-        self.track_unstarted(task, worker, limits, Stage::Offered { check_at, withdraw_at, age });
+        self.track_unstarted(job, worker, limits, Stage::Offered { check_at, withdraw_at, age });
     }
 
     /// Starts tracking an ordinary assignment that was made `age` ago, if it has a limit.
     pub(crate) fn await_start(
         &mut self,
-        task: &TaskId,
+        job: &JobId,
         worker: &str,
         limits: TimeLimits,
         age: Duration,
@@ -182,21 +182,21 @@ impl Deadlines {
     ) {
         if limits.timeouts.start_to_close_ms > 0 || limits.timeouts.heartbeat_ms > 0 {
             let stage = Stage::Offered { check_at: now + WITHDRAWAL_DELAY, withdraw_at: None, age };
-            self.track_unstarted(task, worker, limits, stage);
+            self.track_unstarted(job, worker, limits, stage);
         }
     }
 
-    fn track_unstarted(&mut self, task: &TaskId, worker: &str, limits: TimeLimits, stage: Stage) {
-        self.insert(task, Tracked { worker: worker.to_owned(), limits, reported: None, stage });
+    fn track_unstarted(&mut self, job: &JobId, worker: &str, limits: TimeLimits, stage: Stage) {
+        self.insert(job, Tracked { worker: worker.to_owned(), limits, reported: None, stage });
         let Timeouts { start_to_close_ms, heartbeat_ms, .. } = limits.timeouts;
         if [start_to_close_ms, heartbeat_ms].iter().any(|ms| (1..LONG_LIMIT_MS).contains(ms)) {
-            self.watch(task, worker);
+            self.watch(job, worker);
         }
     }
 
     /// Makes the master find out about the start of a tracked offer as soon as it is recorded.
-    pub(crate) fn watch(&mut self, task: &TaskId, worker: &str) {
-        self.watched.entry(worker.to_owned()).or_default().entry(task.clone()).or_default();
+    pub(crate) fn watch(&mut self, job: &JobId, worker: &str) {
+        self.watched.entry(worker.to_owned()).or_default().entry(job.clone()).or_default();
     }
 
     /// Starts tracking an attempt that began `age` ago.
@@ -205,7 +205,7 @@ impl Deadlines {
     /// unknown.
     pub(crate) fn start(
         &mut self,
-        task: &TaskId,
+        job: &JobId,
         worker: &str,
         limits: TimeLimits,
         age: Duration,
@@ -215,30 +215,30 @@ impl Deadlines {
         let remaining = Duration::from_millis(close).saturating_sub(age);
         let close = (now + limits.slack).checked_add(remaining).filter(|_| close > 0);
         let stage = Stage::Running { close, beat: limits.next_beat(now), missed_heartbeat: false };
-        let reported = self.tracked.get(task).and_then(|offer| offer.reported);
-        self.insert(task, Tracked { worker: worker.to_owned(), limits, reported, stage });
+        let reported = self.tracked.get(job).and_then(|offer| offer.reported);
+        self.insert(job, Tracked { worker: worker.to_owned(), limits, reported, stage });
     }
 
-    /// Gives a tracked task the timers that its assignment had in `earlier`, after which the master
-    /// was disconnected for `gap`. `reported` is the zxid of the task's latest progress report.
+    /// Gives a tracked job the timers that its assignment had in `earlier`, after which the master
+    /// was disconnected for `gap`. `reported` is the zxid of the job's latest progress report.
     ///
     /// The gap counts towards a time limit. It does not count towards a heartbeat timeout or the
     /// withdrawal of an offer, because the worker may have been unable to write.
     pub(crate) fn resume(
         &mut self,
-        task: &TaskId,
+        job: &JobId,
         earlier: &Deadlines,
         gap: Duration,
         reported: Option<i64>,
         now: Instant,
     ) {
-        let Some(tracked) = self.tracked.get_mut(task) else { return };
+        let Some(tracked) = self.tracked.get_mut(job) else { return };
         tracked.reported = reported;
         let worker = tracked.worker.clone();
         let limits = tracked.limits;
         let is_same =
             |other: &&Tracked| other.worker == worker && other.limits.number == limits.number;
-        let Some(earlier) = earlier.tracked.get(task).filter(is_same) else { return };
+        let Some(earlier) = earlier.tracked.get(job).filter(is_same) else { return };
         match (earlier.stage, tracked.stage) {
             (Stage::Running { close, beat, .. }, _) => {
                 let beat = if reported > earlier.reported {
@@ -247,58 +247,58 @@ impl Deadlines {
                     beat.and_then(|at| at.checked_add(gap))
                 };
                 let stage = Stage::Running { close, beat, missed_heartbeat: false };
-                self.insert(task, Tracked { worker, limits, reported, stage });
+                self.insert(job, Tracked { worker, limits, reported, stage });
             }
             (Stage::Offered { check_at, withdraw_at, age }, Stage::Offered { .. }) => {
                 let withdraw_at = withdraw_at.map(|at| at + gap);
-                self.set_stage(task, Stage::Offered { check_at, withdraw_at, age });
+                self.set_stage(job, Stage::Offered { check_at, withdraw_at, age });
             }
             (Stage::Offered { .. }, Stage::Running { .. }) => {}
         }
     }
 
-    fn set_stage(&mut self, task: &TaskId, stage: Stage) {
-        let Some(tracked) = self.tracked.get_mut(task) else { return };
+    fn set_stage(&mut self, job: &JobId, stage: Stage) {
+        let Some(tracked) = self.tracked.get_mut(job) else { return };
         if let Some(timer) = std::mem::replace(&mut tracked.stage, stage).timer() {
-            self.timers.remove(&(timer, task.clone()));
+            self.timers.remove(&(timer, job.clone()));
         }
-        self.timers.extend(stage.timer().map(|timer| (timer, task.clone())));
+        self.timers.extend(stage.timer().map(|timer| (timer, job.clone())));
     }
 
-    fn insert(&mut self, task: &TaskId, tracked: Tracked) {
-        self.remove(task);
+    fn insert(&mut self, job: &JobId, tracked: Tracked) {
+        self.remove(job);
         let Some(timer) = tracked.stage.timer() else { return };
-        self.timers.insert((timer, task.clone()));
-        self.tracked.insert(task.clone(), tracked);
+        self.timers.insert((timer, job.clone()));
+        self.tracked.insert(job.clone(), tracked);
     }
 
-    pub(crate) fn remove(&mut self, task: &TaskId) {
-        let Some(Tracked { worker, stage, .. }) = self.tracked.remove(task) else { return };
+    pub(crate) fn remove(&mut self, job: &JobId) {
+        let Some(Tracked { worker, stage, .. }) = self.tracked.remove(job) else { return };
         if let Some(timer) = stage.timer() {
-            self.timers.remove(&(timer, task.clone()));
+            self.timers.remove(&(timer, job.clone()));
         }
         if let Some(watched) = self.watched.get_mut(&worker)
-            && watched.remove(task).is_some()
+            && watched.remove(job).is_some()
             && watched.is_empty()
         {
             self.watched.remove(&worker);
         }
     }
 
-    /// Resets the heartbeat deadline of a task that has reported progress. `zxid` is negative if
+    /// Resets the heartbeat deadline of a job that has reported progress. `zxid` is negative if
     /// the zxid of the report is unknown.
-    pub(crate) fn heartbeat(&mut self, task: &TaskId, zxid: i64, now: Instant) {
-        let Some(tracked) = self.tracked.get_mut(task) else { return };
+    pub(crate) fn heartbeat(&mut self, job: &JobId, zxid: i64, now: Instant) {
+        let Some(tracked) = self.tracked.get_mut(job) else { return };
         tracked.reported = tracked.reported.max(Some(zxid));
         let Stage::Running { close, .. } = tracked.stage else { return };
         let beat = tracked.limits.next_beat(now);
-        self.set_stage(task, Stage::Running { close, beat, missed_heartbeat: false });
+        self.set_stage(job, Stage::Running { close, beat, missed_heartbeat: false });
     }
 
-    /// Returns `true` if the task missed its heartbeat deadline and has made no progress report
-    /// since. Only the task's most recently missed deadline is considered.
-    pub(crate) fn missed_heartbeat(&self, task: &TaskId) -> bool {
-        let stage = self.tracked.get(task).map(|tracked| &tracked.stage);
+    /// Returns `true` if the job missed its heartbeat deadline and has made no progress report
+    /// since. Only the job's most recently missed deadline is considered.
+    pub(crate) fn missed_heartbeat(&self, job: &JobId) -> bool {
+        let stage = self.tracked.get(job).map(|tracked| &tracked.stage);
         matches!(stage, Some(Stage::Running { missed_heartbeat: true, .. }))
     }
 
@@ -314,15 +314,15 @@ impl Deadlines {
     pub(crate) fn tick(&mut self, now: Instant) -> Vec<Overdue> {
         let mut overdue = Vec::new();
         while self.next_timer().is_some_and(|at| at <= now) {
-            let Some((_, task)) = self.timers.pop_first() else { break };
-            let Some(Tracked { worker, limits, stage, .. }) = self.tracked.get_mut(&task) else {
+            let Some((_, job)) = self.timers.pop_first() else { break };
+            let Some(Tracked { worker, limits, stage, .. }) = self.tracked.get_mut(&job) else {
                 continue;
             };
 
             match stage {
                 Stage::Offered { check_at, withdraw_at, .. } => {
                     let watched = self.watched.entry(worker.clone()).or_default();
-                    let offer = watched.entry(task.clone()).or_default();
+                    let offer = watched.entry(job.clone()).or_default();
                     if withdraw_at.is_some_and(|at| at <= now) {
                         *withdraw_at = Some(now + WITHDRAWAL_DELAY);
                         offer.is_overdue = true;
@@ -341,10 +341,10 @@ impl Deadlines {
                         *beat = None;
                         format!("not done within {} ms", limits.timeouts.start_to_close_ms)
                     };
-                    overdue.push(Overdue { task: task.clone(), worker: worker.clone(), reason });
+                    overdue.push(Overdue { job: job.clone(), worker: worker.clone(), reason });
                 }
             }
-            self.timers.extend(stage.timer().map(|timer| (timer, task)));
+            self.timers.extend(stage.timer().map(|timer| (timer, job)));
         }
         overdue
     }
@@ -358,14 +358,14 @@ impl Deadlines {
 
     /// Returns the workers whose start records must be read next, each with the offers whose czxid
     /// is unknown. A worker is not returned again until `finish_read` is called.
-    pub(crate) fn next_reads(&mut self) -> Vec<(String, Vec<TaskId>)> {
+    pub(crate) fn next_reads(&mut self) -> Vec<(String, Vec<JobId>)> {
         let mut reads = Vec::new();
         for worker in self.outdated.extract_if(.., |worker| !self.reading.contains(worker)) {
             let Some(watched) = self.watched.get_mut(&worker) else { continue };
             let mut unknown = Vec::new();
-            for (task, offer) in watched.iter_mut().filter(|(_, offer)| offer.czxid.is_none()) {
+            for (job, offer) in watched.iter_mut().filter(|(_, offer)| offer.czxid.is_none()) {
                 offer.is_looked_up = true;
-                unknown.push(task.clone());
+                unknown.push(job.clone());
             }
             reads.push((worker, unknown));
         }
@@ -381,41 +381,41 @@ impl Deadlines {
         worker: &str,
         found: Option<FoundStarts>,
         now: Instant,
-    ) -> (Vec<TaskId>, Vec<TaskId>) {
+    ) -> (Vec<JobId>, Vec<JobId>) {
         self.reading.remove(worker);
         let (Some(found), Some(watched)) = (found, self.watched.get_mut(worker)) else {
             return (Vec::new(), Vec::new());
         };
 
-        for (task, czxid) in found.czxids {
-            if let Some(offer) = watched.get_mut(&task).filter(|offer| offer.is_looked_up) {
+        for (job, czxid) in found.czxids {
+            if let Some(offer) = watched.get_mut(&job).filter(|offer| offer.is_looked_up) {
                 offer.czxid = Some(czxid);
             }
         }
 
         let mut started = Vec::new();
         let mut overdue = Vec::new();
-        for (task, offer) in watched {
+        for (job, offer) in watched {
             let Some(czxid) = offer.czxid else { continue };
             let Some(Tracked { limits, stage: Stage::Offered { age, .. }, .. }) =
-                self.tracked.get_mut(task)
+                self.tracked.get_mut(job)
             else {
                 continue;
             };
-            if found.record.covers(task, czxid) {
-                started.push((task.clone(), *limits, *age));
+            if found.record.covers(job, czxid) {
+                started.push((job.clone(), *limits, *age));
             } else {
                 *age = Duration::ZERO;
                 if std::mem::take(&mut offer.is_overdue) {
-                    overdue.push(task.clone());
+                    overdue.push(job.clone());
                 }
             }
         }
 
-        for (task, limits, age) in &started {
-            self.start(task, worker, *limits, *age, now);
+        for (job, limits, age) in &started {
+            self.start(job, worker, *limits, *age, now);
         }
-        (started.into_iter().map(|(task, ..)| task).collect(), overdue)
+        (started.into_iter().map(|(job, ..)| job).collect(), overdue)
     }
 }
 
@@ -425,8 +425,8 @@ mod tests {
 
     const SECOND: Duration = Duration::from_secs(1);
 
-    fn task(n: u32) -> TaskId {
-        TaskId::parse(&format!("t-{n:010}")).expect("valid task ID")
+    fn job(n: u32) -> JobId {
+        JobId::parse(&format!("t-{n:010}")).expect("valid task ID")
     }
 
     #[test]
@@ -435,39 +435,39 @@ mod tests {
         let start = Instant::now();
         let limits =
             Timeouts { schedule_to_start_ms: 0, start_to_close_ms: 3_000, heartbeat_ms: 1_000 };
-        deadlines.start(&task(1), "w", limits.into(), Duration::ZERO, start);
+        deadlines.start(&job(1), "w", limits.into(), Duration::ZERO, start);
         assert_eq!(deadlines.next_timer(), Some(start + SECOND));
         for step in 1..=3 {
             let now = start + step * SECOND * 4 / 5;
             assert_eq!(deadlines.tick(now), []);
-            deadlines.heartbeat(&task(1), -1, now);
+            deadlines.heartbeat(&job(1), -1, now);
         }
         assert_eq!(deadlines.next_timer(), Some(start + 3 * SECOND));
         let overdue = deadlines.tick(start + 3 * SECOND);
         assert_eq!(overdue[0].reason, "not done within 3000 ms");
-        // The deadline is reported again, because the first attempt to reclaim the task may fail.
+        // The deadline is reported again, because the first attempt to reclaim the job may fail.
         assert_eq!(deadlines.tick(start + 3 * SECOND + EXPIRY_RETRY_DELAY).len(), 1);
-        deadlines.remove(&task(1));
-        // A heartbeat for a removed task does not restart its deadlines.
-        deadlines.heartbeat(&task(1), -1, start + 3 * SECOND);
+        deadlines.remove(&job(1));
+        // A heartbeat for a removed job does not restart its deadlines.
+        deadlines.heartbeat(&job(1), -1, start + 3 * SECOND);
         assert_eq!(deadlines.next_timer(), None);
     }
 
     #[test]
-    fn missed_heartbeat_is_reported_only_for_tracked_tasks() {
+    fn missed_heartbeat_is_reported_only_for_tracked_jobs() {
         let mut deadlines = Deadlines::default();
         let start = Instant::now();
         let limits =
             Timeouts { schedule_to_start_ms: 0, start_to_close_ms: 0, heartbeat_ms: 1_000 };
         for n in 1..=2 {
-            deadlines.start(&task(n), "w", limits.into(), Duration::ZERO, start);
+            deadlines.start(&job(n), "w", limits.into(), Duration::ZERO, start);
         }
         let unlimited = Timeouts { heartbeat_ms: 0, ..limits };
-        deadlines.start(&task(3), "w", unlimited.into(), Duration::ZERO, start);
-        deadlines.remove(&task(1));
+        deadlines.start(&job(3), "w", unlimited.into(), Duration::ZERO, start);
+        deadlines.remove(&job(1));
         let overdue = deadlines.tick(start + SECOND);
         let reason = "no sign of progress for 1000 ms".to_owned();
-        assert_eq!(overdue, [Overdue { task: task(2), worker: "w".into(), reason }]);
+        assert_eq!(overdue, [Overdue { job: job(2), worker: "w".into(), reason }]);
     }
 
     #[test]
@@ -477,7 +477,7 @@ mod tests {
         for (n, start_to_close_ms) in [(1, LONG_LIMIT_MS - 1), (2, LONG_LIMIT_MS)] {
             let limits = Timeouts { schedule_to_start_ms: 0, start_to_close_ms, heartbeat_ms: 0 };
             deadlines.offer(
-                &task(n),
+                &job(n),
                 "w",
                 limits.into(),
                 Duration::ZERO,
@@ -486,22 +486,22 @@ mod tests {
             );
         }
         deadlines.mark_outdated("w");
-        assert_eq!(deadlines.next_reads(), [("w".to_owned(), vec![task(1)])]);
+        assert_eq!(deadlines.next_reads(), [("w".to_owned(), vec![job(1)])]);
         deadlines.finish_read("w", None, start);
         deadlines.tick(start + WITHDRAWAL_DELAY);
-        assert_eq!(deadlines.next_reads(), [("w".to_owned(), vec![task(1), task(2)])]);
+        assert_eq!(deadlines.next_reads(), [("w".to_owned(), vec![job(1), job(2)])]);
     }
 
     #[test]
     fn ordinary_assignment_is_never_overdue_before_its_start_is_recorded() {
         let mut deadlines = Deadlines::default();
         let mut now = Instant::now();
-        deadlines.await_start(&task(1), "w", Timeouts::default().into(), Duration::ZERO, now);
-        for (through_czxid, started) in [(0, vec![]), (0, vec![]), (7, vec![task(1)])] {
+        deadlines.await_start(&job(1), "w", Timeouts::default().into(), Duration::ZERO, now);
+        for (through_czxid, started) in [(0, vec![]), (0, vec![]), (7, vec![job(1)])] {
             now += WITHDRAWAL_DELAY;
             assert_eq!((deadlines.tick(now), deadlines.next_reads().len()), (vec![], 1));
             let record = StartRecord { through_czxid, ..StartRecord::default() };
-            let found = FoundStarts { record, czxids: vec![(task(1), 7)] };
+            let found = FoundStarts { record, czxids: vec![(job(1), 7)] };
             assert_eq!(deadlines.finish_read("w", Some(found), now), (started, vec![]));
         }
     }
@@ -517,13 +517,13 @@ mod tests {
             )
         };
         let mut earlier = Deadlines::default();
-        earlier.start(&task(1), "w", limits(1), Duration::ZERO, start);
-        earlier.heartbeat(&task(1), 7, start);
+        earlier.start(&job(1), "w", limits(1), Duration::ZERO, start);
+        earlier.heartbeat(&job(1), 7, start);
         let next_timer = |number, reported, seconds| {
             let mut deadlines = Deadlines::default();
             let now = start + seconds * SECOND;
-            deadlines.start(&task(1), "w", limits(number), Duration::ZERO, now);
-            deadlines.resume(&task(1), &earlier, SECOND, Some(reported), now);
+            deadlines.start(&job(1), "w", limits(number), Duration::ZERO, now);
+            deadlines.resume(&job(1), &earlier, SECOND, Some(reported), now);
             deadlines.next_timer().map(|at| (at - start).as_secs())
         };
         assert_eq!(next_timer(1, 7, 3), Some(5), "only the gap extends the heartbeat");
@@ -538,8 +538,8 @@ mod tests {
         let start = Instant::now();
         let limits =
             Timeouts { schedule_to_start_ms: 0, start_to_close_ms: 3_000, heartbeat_ms: 0 };
-        deadlines.start(&task(1), "w", limits.into(), 2 * SECOND, start);
-        deadlines.start(&task(2), "w", limits.into(), 9 * SECOND, start);
+        deadlines.start(&job(1), "w", limits.into(), 2 * SECOND, start);
+        deadlines.start(&job(2), "w", limits.into(), 9 * SECOND, start);
         assert_eq!(deadlines.tick(start).len(), 1);
         assert_eq!(deadlines.next_timer(), Some(start + SECOND));
     }

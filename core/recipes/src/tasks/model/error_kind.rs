@@ -1,6 +1,6 @@
 //! Decides which failures count as the same error.
 
-use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::task::{FoundJob, Place};
 
 /// The maximum length of a pattern, in bytes.
 const MAX_PATTERN: usize = 200;
@@ -10,11 +10,11 @@ const CODE_WORDS: [&str; 4] = ["code", "errno", "error", "signal"];
 const CODE_PREFIXES: [&str; 2] = ["http", "status"];
 const WILDCARD: &str = "…";
 
-impl FoundTask {
+impl FoundJob {
     /// Returns the type of the last failure's exception, or its cause if it had none. The failure
     /// from before a retry does not count.
     pub(crate) fn error_name(&self) -> Option<&str> {
-        let is_current = self.state() == TaskState::Dead || self.head.attempt > 1;
+        let is_current = self.state() == Place::Dead || self.head.attempt > 1;
         if !is_current {
             return None;
         }

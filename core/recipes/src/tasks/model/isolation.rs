@@ -1,16 +1,16 @@
-//! Keeps the suspects of a crash apart from other tasks. This module reads no clock.
+//! Keeps the suspects of a crash apart from other jobs. This module reads no clock.
 //!
-//! A suspect is a task that may have crashed a worker. A task becomes a suspect if it was running
-//! when its worker vanished. A short time limit can pass before a crash is detected, so a task also
+//! A suspect is a job that may have crashed a worker. A job becomes a suspect if it was running
+//! when its worker vanished. A short time limit can pass before a crash is detected, so a job also
 //! becomes a suspect if it misses such a limit and has one attempt left. It remains a suspect for
 //! all of its remaining attempts.
 //!
-//! A suspect's last attempt is isolated: it runs by itself, so that a task only becomes a dead
-//! letter through a crash of its own. Earlier attempts share a worker with other tasks, because
+//! A suspect's last attempt is isolated: it runs by itself, so that a job only becomes a dead
+//! letter through a crash of its own. Earlier attempts share a worker with other jobs, because
 //! most suspects are harmless and would otherwise run one at a time. Every wait in this scheme has
-//! a limit, because tasks can run for hours or depend on each other.
+//! a limit, because jobs can run for hours or depend on each other.
 //!
-//! A task with unlimited attempts has no last one. It is isolated after each crash instead, from
+//! A job with unlimited attempts has no last one. It is isolated after each crash instead, from
 //! the attempt that would be its last under the default limit.
 
 use std::collections::BTreeMap;
@@ -19,11 +19,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::tasks::record::{
-    Cause, DEFAULT_MAX_ATTEMPTS, TaskHead, TaskId, Timeouts, UNLIMITED_ATTEMPTS,
+    Cause, DEFAULT_MAX_ATTEMPTS, JobHead, JobId, Timeouts, UNLIMITED_ATTEMPTS,
 };
 
 /// The longest time for which an isolated attempt waits for a worker to drain, and for which
-/// ordinary tasks wait for an isolated attempt.
+/// ordinary jobs wait for an isolated attempt.
 pub(crate) const ISOLATION_PATIENCE: Duration = Duration::from_secs(10);
 
 /// The minimum time for which an isolated attempt and another suspect exclude each other, in
@@ -34,37 +34,37 @@ const MIN_APART_MS: u64 = 60_000;
 /// milliseconds. The default session timeout is 10 s.
 const SHORT_LIMIT_MS: u64 = 15_000;
 
-/// Returns `true` if a crash of the task's worker can look like a missed deadline.
+/// Returns `true` if a crash of the job's worker can look like a missed deadline.
 pub(crate) fn can_hide_crash(timeouts: Timeouts) -> bool {
     [timeouts.start_to_close_ms, timeouts.heartbeat_ms]
         .iter()
         .any(|limit| (1..=SHORT_LIMIT_MS).contains(limit))
 }
 
-/// Returns how long to keep a task apart from other suspects, given the times at which it was
-/// assigned and at which the attempt ended. A task that runs for twice as long as it did before the
+/// Returns how long to keep a job apart from other suspects, given the times at which it was
+/// assigned and at which the attempt ended. A job that runs for twice as long as it did before the
 /// crash is unlikely to have caused it.
 pub(crate) fn apart_ms(assigned_ms: i64, ended_ms: i64) -> u64 {
     let ran = if assigned_ms == 0 { 0 } else { ended_ms.saturating_sub(assigned_ms) };
     u64::try_from(ran).unwrap_or(0).saturating_mul(2).max(MIN_APART_MS)
 }
 
-impl TaskHead {
-    /// Returns `true` if the task may have crashed a worker, or crashed or blocked a process.
+impl JobHead {
+    /// Returns `true` if the job may have crashed a worker, or crashed or blocked a process.
     pub(crate) fn is_suspect(&self) -> bool {
         self.scheduling.needs_own_process || self.scheduling.keep_apart_ms > 0
     }
 
     /// Returns `true` if a supervisor must give this attempt a process of its own.
     ///
-    /// By default that includes a last attempt, so that a neighbour can neither make the task a
+    /// By default that includes a last attempt, so that a neighbour can neither make the job a
     /// dead letter nor make it start again.
     pub(crate) fn needs_own_process(&self) -> bool {
         self.is_suspect() || (self.is_last_attempt() && !self.options.share_last_attempt)
     }
 
     /// Returns `true` if this attempt of a suspect must run by itself. Without that, a harmless
-    /// task with unlimited attempts could share every one of them with the cause of the crashes.
+    /// job with unlimited attempts could share every one of them with the cause of the crashes.
     fn needs_isolation(&self) -> bool {
         if self.options.max_attempts != Some(UNLIMITED_ATTEMPTS) {
             return self.is_last_attempt();
@@ -75,9 +75,9 @@ impl TaskHead {
     }
 }
 
-/// The kinds of tasks that differ in the workers that may receive them.
+/// The kinds of jobs that differ in the workers that may receive them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum TaskKind {
+pub(crate) enum JobKind {
     New,
     /// A retry that is not a suspect.
     Retry,
@@ -87,18 +87,18 @@ pub(crate) enum TaskKind {
     Isolated,
 }
 
-impl TaskKind {
-    pub(crate) fn of(head: &TaskHead) -> TaskKind {
+impl JobKind {
+    pub(crate) fn of(head: &JobHead) -> JobKind {
         match Suspicion::of(head) {
-            Some(Suspicion { is_isolated: true, .. }) => TaskKind::Isolated,
-            Some(_) => TaskKind::Suspect,
-            None if head.is_retry() => TaskKind::Retry,
-            None => TaskKind::New,
+            Some(Suspicion { is_isolated: true, .. }) => JobKind::Isolated,
+            Some(_) => JobKind::Suspect,
+            None if head.is_retry() => JobKind::Retry,
+            None => JobKind::New,
         }
     }
 }
 
-/// The way in which one attempt of a suspect is kept apart from other tasks.
+/// The way in which one attempt of a suspect is kept apart from other jobs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Suspicion {
     /// The time after which the attempt is unlikely to crash its worker.
@@ -107,8 +107,8 @@ pub(crate) struct Suspicion {
 }
 
 impl Suspicion {
-    /// Returns `None` if the task is not a suspect.
-    pub(crate) fn of(head: &TaskHead) -> Option<Suspicion> {
+    /// Returns `None` if the job is not a suspect.
+    pub(crate) fn of(head: &JobHead) -> Option<Suspicion> {
         let apart = Duration::from_millis(head.scheduling.keep_apart_ms);
         (head.scheduling.keep_apart_ms > 0)
             .then(|| Suspicion { apart, is_isolated: head.needs_isolation() })
@@ -119,30 +119,30 @@ impl Suspicion {
 #[derive(Debug, Default)]
 pub(crate) struct Suspects {
     /// Each suspect, with the time at which it was added.
-    held: BTreeMap<TaskId, (Instant, Suspicion)>,
-    /// Whether an isolated attempt has just ended. Other tasks then go first, so that a long series
+    held: BTreeMap<JobId, (Instant, Suspicion)>,
+    /// Whether an isolated attempt has just ended. Other jobs then go first, so that a long series
     /// of isolated attempts cannot starve them.
     pub(crate) owes_round: bool,
 }
 
 impl Suspects {
-    /// Records that the worker holds a task. Does nothing if the task is not a suspect.
-    pub(crate) fn insert(&mut self, task: &TaskId, suspicion: Option<Suspicion>, now: Instant) {
-        self.held.extend(suspicion.map(|suspicion| (task.clone(), (now, suspicion))));
+    /// Records that the worker holds a job. Does nothing if the job is not a suspect.
+    pub(crate) fn insert(&mut self, job: &JobId, suspicion: Option<Suspicion>, now: Instant) {
+        self.held.extend(suspicion.map(|suspicion| (job.clone(), (now, suspicion))));
     }
 
-    pub(crate) fn remove(&mut self, task: &TaskId) {
-        self.owes_round |= self.held.remove(task).is_some_and(|(_, held)| held.is_isolated);
+    pub(crate) fn remove(&mut self, job: &JobId) {
+        self.owes_round |= self.held.remove(job).is_some_and(|(_, held)| held.is_isolated);
     }
 
-    /// Returns `true` if a task of this kind may start next to the suspects.
-    pub(crate) fn admits(&self, kind: TaskKind, now: Instant) -> bool {
+    /// Returns `true` if a job of this kind may start next to the suspects.
+    pub(crate) fn admits(&self, kind: JobKind, now: Instant) -> bool {
         self.held.values().all(|(since, held)| {
             let wait = match kind {
-                TaskKind::Isolated => held.apart,
+                JobKind::Isolated => held.apart,
                 _ if !held.is_isolated => Duration::ZERO,
-                TaskKind::Suspect => held.apart,
-                TaskKind::New | TaskKind::Retry => ISOLATION_PATIENCE,
+                JobKind::Suspect => held.apart,
+                JobKind::New | JobKind::Retry => ISOLATION_PATIENCE,
             };
             now.duration_since(*since) >= wait
         })
@@ -154,8 +154,8 @@ mod tests {
     use super::*;
     use crate::tasks::record::LastFailure;
 
-    fn unlimited_suspect(attempt: u32, cause: Cause) -> TaskHead {
-        let mut head = TaskHead { attempt, ..TaskHead::default() };
+    fn unlimited_suspect(attempt: u32, cause: Cause) -> JobHead {
+        let mut head = JobHead { attempt, ..JobHead::default() };
         head.options.max_attempts = Some(UNLIMITED_ATTEMPTS);
         head.scheduling.keep_apart_ms = MIN_APART_MS;
         head.history.last_failure =
@@ -165,11 +165,11 @@ mod tests {
 
     #[test]
     fn unlimited_suspect_is_isolated_only_after_a_crash() {
-        let kind = |attempt, cause| TaskKind::of(&unlimited_suspect(attempt, cause));
-        assert_eq!(kind(2, Cause::Vanished), TaskKind::Suspect);
-        assert_eq!(kind(3, Cause::Vanished), TaskKind::Isolated);
-        assert_eq!(kind(4, Cause::Failed), TaskKind::Suspect);
-        assert_eq!(kind(1_000_000, Cause::Vanished), TaskKind::Isolated);
+        let kind = |attempt, cause| JobKind::of(&unlimited_suspect(attempt, cause));
+        assert_eq!(kind(2, Cause::Vanished), JobKind::Suspect);
+        assert_eq!(kind(3, Cause::Vanished), JobKind::Isolated);
+        assert_eq!(kind(4, Cause::Failed), JobKind::Suspect);
+        assert_eq!(kind(1_000_000, Cause::Vanished), JobKind::Isolated);
     }
 
     #[test]

@@ -21,13 +21,13 @@ impl StoredOptions {
     /// Returns `true` if a job of another task can have the same stored key. Task `email` with the
     /// key `welcome:42` shares it with task `email:welcome` and the key `42`.
     pub(crate) fn has_ambiguous_key(&self) -> bool {
-        given_key(&self.key, self.needs.function()).is_some() && self.key.matches(':').count() > 1
+        given_key(&self.key, self.needs.task()).is_some() && self.key.matches(':').count() > 1
     }
 
     /// Checks that the job with the same stored key, whose task is `holder`, can stand for this
     /// one.
     pub(crate) fn check_key_holder(&self, holder: &str) -> Result<(), Error> {
-        let name = self.needs.function();
+        let name = self.needs.task();
         match (given_key(&self.key, name), given_key(&self.key, holder)) {
             (Some(own), Some(other)) if name != holder => Err(invalid_argument(format!(
                 "the key {own:?} of task {name:?} is in use as the key {other:?} of task \

@@ -1,4 +1,4 @@
-//! The options that control how a submitted task is scheduled and retried.
+//! The options that control how a submitted job is scheduled and retried.
 
 mod failure;
 mod getters;
@@ -22,16 +22,16 @@ use crate::tasks::record::metadata::{self, Metadata};
 use crate::tasks::record::needs::Needs;
 use crate::tasks::record::pointers::find_placeholders;
 use crate::tasks::record::{
-    MAX_KEY, Scheduling, StoredOptions, TaskBackoff, TaskHead, TaskId, Timeouts, is_default,
+    JobBackoff, JobHead, JobId, MAX_KEY, Scheduling, StoredOptions, Timeouts, is_default,
 };
 
-/// The maximum length of a task's function name, in bytes.
+/// The maximum length of a job's task name, in bytes.
 const MAX_NAME: usize = 255;
 
-/// The maximum combined length of a task's needs, in bytes.
+/// The maximum combined length of a job's needs, in bytes.
 const MAX_NEEDS: usize = 2_048;
 
-/// Checks the name of a function.
+/// Checks the name of a task.
 pub(crate) fn check_name(name: &str) -> Result<(), Error> {
     match name.len() {
         1..=MAX_NAME => Ok(()),
@@ -41,9 +41,9 @@ pub(crate) fn check_name(name: &str) -> Result<(), Error> {
     }
 }
 
-/// The options of a task, for [`crate::TaskQueue::submit_with`] and for schedules.
+/// The options of a job, for [`crate::TaskQueue::submit_with`] and for schedules.
 ///
-/// The leading master enforces the deadlines. If there is no master, the workers that claim tasks
+/// The leading master enforces the deadlines. If there is no master, the workers that claim jobs
 /// enforce them. Points in time refer to the servers' clock.
 ///
 /// ```
@@ -93,12 +93,12 @@ pub struct TaskOptions {
     pub(crate) max_waiting: u32,
     metadata: Metadata,
     pub(crate) after: Vec<String>,
-    /// The JSON pointer of each placeholder in the payload, and the task whose result replaces it.
+    /// The JSON pointer of each placeholder in the payload, and the job whose result replaces it.
     #[serde(skip)]
-    pub(crate) inputs: Vec<(String, TaskId)>,
-    /// Like `inputs`, for the tasks whose failure also replaces the placeholder.
+    pub(crate) inputs: Vec<(String, JobId)>,
+    /// Like `inputs`, for the jobs whose failure also replaces the placeholder.
     #[serde(skip)]
-    outcomes: Vec<(String, TaskId)>,
+    outcomes: Vec<(String, JobId)>,
     on_failure: String,
     share_last_attempt: bool,
     fairness_key: String,
@@ -111,7 +111,7 @@ pub struct TaskOptions {
 
 impl Default for TaskOptions {
     fn default() -> TaskOptions {
-        TaskOptions::from_head(&TaskHead::without_deadlines())
+        TaskOptions::from_head(&JobHead::without_deadlines())
     }
 }
 
@@ -121,27 +121,27 @@ impl TaskOptions {
         TaskOptions::default()
     }
 
-    /// Names the function that runs the task, in at most 255 bytes. Only a worker that has this
-    /// function receives the task. By default, a worker's unnamed function runs it.
+    /// Names the task that runs the job, in at most 255 bytes. Only a worker that has this
+    /// task receives the job. By default, a worker's unnamed task runs it.
     pub fn name(self, name: impl Into<String>) -> TaskOptions {
         TaskOptions { name: Some(name.into()), ..self }
     }
 
-    /// Sets the idempotence key, of at most [`MAX_KEY`] bytes. If a task with the same key is
-    /// waiting, assigned, done or dead, submitting returns that task instead of creating a new one.
+    /// Sets the idempotence key, of at most [`MAX_KEY`] bytes. If a job with the same key is
+    /// waiting, assigned, done or dead, submitting returns that job instead of creating a new one.
     pub fn key(self, key: impl Into<String>) -> TaskOptions {
         TaskOptions { key: Some(key.into()), ..self }
     }
 
-    /// Sets how long an earlier task with the same key prevents this submission from creating a new
-    /// one. The new task then takes the key over. A schedule can have a key only with
+    /// Sets how long an earlier job with the same key prevents this submission from creating a new
+    /// one. The new job then takes the key over. A schedule can have a key only with
     /// [`KeyUntil::Finished`].
     pub fn key_until(self, until: KeyUntil) -> TaskOptions {
         TaskOptions { key_until: until.as_str().to_owned(), ..self }
     }
 
-    /// Replaces the payload, the delay and the other options of the task with the same key, if that
-    /// task has not started. It keeps its ID. Together with a delay, this debounces submissions.
+    /// Replaces the payload, the delay and the other options of the job with the same key, if that
+    /// job has not started. It keeps its ID. Together with a delay, this debounces submissions.
     ///
     /// The default of [`TaskOptions::key_until`] becomes [`KeyUntil::Started`], so that the last
     /// payload always runs. Schedules ignore this option.
@@ -149,7 +149,7 @@ impl TaskOptions {
         TaskOptions { replace, ..self }
     }
 
-    /// Sets the abilities that a worker must have to receive the task.
+    /// Sets the abilities that a worker must have to receive the job.
     pub fn needs(self, needs: impl IntoIterator<Item = impl Into<String>>) -> TaskOptions {
         TaskOptions { needs: needs.into_iter().map(Into::into).collect(), ..self }
     }
@@ -157,24 +157,24 @@ impl TaskOptions {
     /// Sets the priority, which defaults to 0. Higher priorities are assigned first, and equal
     /// priorities are assigned oldest first.
     ///
-    /// Low priorities do not starve. One in every 16 assignments goes to the longest-waiting task,
+    /// Low priorities do not starve. One in every 16 assignments goes to the longest-waiting job,
     /// if it has waited for more than 10 seconds.
     pub fn priority(self, priority: i32) -> TaskOptions {
         TaskOptions { priority, ..self }
     }
 
-    /// Sets how long after submission the task becomes due. By default, it is due at once.
+    /// Sets how long after submission the job becomes due. By default, it is due at once.
     pub fn delay(self, delay: Duration) -> TaskOptions {
         TaskOptions { delay_ms: millis(delay), ..self }
     }
 
-    /// Sets the earliest time at which the task can be assigned, in milliseconds since the Unix
+    /// Sets the earliest time at which the job can be assigned, in milliseconds since the Unix
     /// epoch. If a delay is also set, the later of the two times applies.
     pub fn not_before_ms(self, time_ms: i64) -> TaskOptions {
         TaskOptions { not_before_ms: Some(time_ms), ..self }
     }
 
-    /// Sets the maximum number of attempts before the task becomes a dead letter. By default, the
+    /// Sets the maximum number of attempts before the job becomes a dead letter. By default, the
     /// master's limit applies. [`crate::UNLIMITED_ATTEMPTS`] sets no limit.
     pub fn max_attempts(self, attempts: u32) -> TaskOptions {
         TaskOptions { max_attempts: Some(attempts), ..self }
@@ -197,50 +197,50 @@ impl TaskOptions {
         TaskOptions { max_backoff_ms: millis(delay), ..self }
     }
 
-    /// Shortens each delay between attempts by a random fraction of up to `jitter`, so that tasks
+    /// Shortens each delay between attempts by a random fraction of up to `jitter`, so that jobs
     /// that failed together do not retry together. It must be between 0, the default, and 1.
     pub fn backoff_jitter(self, jitter: f64) -> TaskOptions {
         TaskOptions { backoff_jitter: jitter, ..self }
     }
 
-    /// Limits how long the task may wait for a worker once it is due. After that, it becomes a dead
+    /// Limits how long the job may wait for a worker once it is due. After that, it becomes a dead
     /// letter. The default, zero, means no limit.
     pub fn schedule_to_start(self, limit: Duration) -> TaskOptions {
         TaskOptions { schedule_to_start_ms: millis(limit), ..self }
     }
 
-    /// Limits how long one attempt may run. After that, the task is reclaimed and the attempt
+    /// Limits how long one attempt may run. After that, the job is reclaimed and the attempt
     /// counts as failed. The default, zero, means no limit.
     pub fn start_to_close(self, limit: Duration) -> TaskOptions {
         TaskOptions { start_to_close_ms: millis(limit), ..self }
     }
 
-    /// Limits how long a worker may go without reporting progress. After that, the task is
+    /// Limits how long a worker may go without reporting progress. After that, the job is
     /// reclaimed and the attempt counts as failed. With the default, zero, a hung worker keeps it.
     pub fn heartbeat(self, limit: Duration) -> TaskOptions {
         TaskOptions { heartbeat_ms: millis(limit), ..self }
     }
 
-    /// Sets how long the task's result is kept, instead of [`crate::MasterOptions::retention`].
+    /// Sets how long the job's result is kept, instead of [`crate::MasterOptions::retention`].
     /// With zero, the master deletes the result within a second, and `Duration::MAX` keeps it
     /// forever. [`crate::MasterOptions::max_results`] still applies.
     pub fn keep_result(self, age: Duration) -> TaskOptions {
         TaskOptions { keep_result_ms: millis(age).max(1), ..self }
     }
 
-    /// Lets the last attempt share a process with other tasks under `pinfold work --concurrency`.
-    /// A task with only one attempt then fails if that process ends because of another task.
+    /// Lets the last attempt share a process with other jobs under `pinfold work --concurrency`.
+    /// A job with only one attempt then fails if that process ends because of another job.
     pub fn share_last_attempt(self, share: bool) -> TaskOptions {
         TaskOptions { share_last_attempt: share, ..self }
     }
 
-    /// Sets a key, such as a customer. Within a priority, the keys that have waiting tasks take
-    /// turns, and each function's tasks without one count as one key.
+    /// Sets a key, such as a customer. Within a priority, the keys that have waiting jobs take
+    /// turns, and each task's jobs without one count as one key.
     pub fn fairness_key(self, key: impl Into<String>) -> TaskOptions {
         TaskOptions { fairness_key: key.into(), ..self }
     }
 
-    /// Limits the tasks that share a key. The default, `KeyLimit::default()`, sets no limit.
+    /// Limits the jobs that share a key. The default, `KeyLimit::default()`, sets no limit.
     pub fn limit(self, limit: KeyLimit) -> TaskOptions {
         let KeyLimit { key: limit_key, max_running, max_starts, period_ms } = limit;
         TaskOptions { limit_key, max_running, max_starts, period_ms, ..self }
@@ -278,16 +278,16 @@ impl TaskOptions {
         self
     }
 
-    /// Makes the submission fail with `QUEUE_FULL` if more than `tasks` tasks would be waiting in
+    /// Makes the submission fail with `QUEUE_FULL` if more than `jobs` jobs would be waiting in
     /// the queue, including delayed ones. The default, 0, is no limit. Schedules ignore the limit.
     ///
     /// A batch is accepted or refused as a whole. The limit is exact for one queue handle. Each
     /// other handle that submits at the same moment can exceed it by an eighth, or by one batch.
-    pub fn max_waiting(self, tasks: u32) -> TaskOptions {
-        TaskOptions { max_waiting: tasks, ..self }
+    pub fn max_waiting(self, jobs: u32) -> TaskOptions {
+        TaskOptions { max_waiting: jobs, ..self }
     }
 
-    /// Attaches strings to the task, such as a request ID or a trace context. They take at most
+    /// Attaches strings to the job, such as a request ID or a trace context. They take at most
     /// [`crate::MAX_METADATA`] bytes as JSON, and a name must not be empty or contain `=`.
     ///
     /// The queue keeps them through retries, dead letters and replays, and never reads them. A
@@ -300,28 +300,25 @@ impl TaskOptions {
         TaskOptions { metadata: entries.collect(), ..self }
     }
 
-    /// Holds the task back until all of `tasks` are done. They must be in the same queue. Together
+    /// Holds the job back until all of `jobs` are done. They must be in the same queue. Together
     /// with [`TaskOptions::inputs`], there can be up to [`MAX_INPUTS`] of them.
     ///
-    /// If one of them fails or is cancelled, this task fails with a reason that names it, and
+    /// If one of them fails or is cancelled, this job fails with a reason that names it, and
     /// [`crate::TaskQueue::retry`] revives both. [`TaskOptions::schedule_to_start`] counts from
     /// the last of them.
-    pub fn after(self, tasks: impl IntoIterator<Item = impl AsRef<str>>) -> TaskOptions {
-        TaskOptions {
-            after: tasks.into_iter().map(|task| task.as_ref().to_owned()).collect(),
-            ..self
-        }
+    pub fn after(self, jobs: impl IntoIterator<Item = impl AsRef<str>>) -> TaskOptions {
+        TaskOptions { after: jobs.into_iter().map(|job| job.as_ref().to_owned()).collect(), ..self }
     }
 
-    /// Holds the task back like [`TaskOptions::after`], and passes the other tasks' results to it.
+    /// Holds the job back like [`TaskOptions::after`], and passes the other jobs' results to it.
     ///
     /// The payload and the results must be JSON. Each input is a JSON pointer to a `null` in the
-    /// payload, and the task whose result the worker puts there. The payload can grow to 256 MiB.
+    /// payload, and the job whose result the worker puts there. The payload can grow to 256 MiB.
     ///
     /// ```no_run
     /// # use pinfold_client::Error;
-    /// # use pinfold_recipes::{TaskId, TaskOptions, TaskQueue};
-    /// # async fn doc(queue: TaskQueue, a: TaskId, b: TaskId) -> Result<(), Error> {
+    /// # use pinfold_recipes::{JobId, TaskOptions, TaskQueue};
+    /// # async fn doc(queue: TaskQueue, a: JobId, b: JobId) -> Result<(), Error> {
     /// let options = TaskOptions::new().name("sum").inputs([("/0", a), ("/1", b)]);
     /// queue.submit_with("[null, null]".into(), options).await?;
     /// # Ok(())
@@ -329,46 +326,46 @@ impl TaskOptions {
     /// ```
     pub fn inputs(
         self,
-        inputs: impl IntoIterator<Item = (impl Into<String>, TaskId)>,
+        inputs: impl IntoIterator<Item = (impl Into<String>, JobId)>,
     ) -> TaskOptions {
-        let inputs = inputs.into_iter().map(|(pointer, task)| (pointer.into(), task)).collect();
+        let inputs = inputs.into_iter().map(|(pointer, job)| (pointer.into(), job)).collect();
         TaskOptions { inputs, ..self }
     }
 
-    /// Passes the outcomes of other tasks to this one, like [`TaskOptions::inputs`]. The task waits
+    /// Passes the outcomes of other jobs to this one, like [`TaskOptions::inputs`]. The job waits
     /// until each of them has finished, and also runs if they have failed or were cancelled.
     ///
-    /// In place of such a task's result, the payload has `{"$pinfold.type": "pinfold.JobFailure",
+    /// In place of such a job's result, the payload has `{"$pinfold.type": "pinfold.JobFailure",
     /// "value": failure}`. [`TaskOptions::on_failure`] lists the fields.
     pub fn outcomes(
         self,
-        outcomes: impl IntoIterator<Item = (impl Into<String>, TaskId)>,
+        outcomes: impl IntoIterator<Item = (impl Into<String>, JobId)>,
     ) -> TaskOptions {
-        let outcomes = outcomes.into_iter().map(|(pointer, task)| (pointer.into(), task)).collect();
+        let outcomes = outcomes.into_iter().map(|(pointer, job)| (pointer.into(), job)).collect();
         TaskOptions { outcomes, ..self }
     }
 
-    /// Submits a task for the function `name` when this task becomes a dead letter, whatever the
+    /// Submits a job for the task `name` when this job becomes a dead letter, whatever the
     /// cause. Both are created in one multi.
     ///
-    /// The new task has this task's priority and metadata. Its payload is `{"args": [failure]}`,
+    /// The new job has this job's priority and metadata. Its payload is `{"args": [failure]}`,
     /// where `failure` has the fields `id`, `name`, `cause`, `reason`, `error_type` and
     /// `attempts`.
     pub fn on_failure(self, name: impl Into<String>) -> TaskOptions {
         TaskOptions { on_failure: name.into(), ..self }
     }
 
-    /// Sets the options of the task that [`TaskOptions::on_failure`] submits. They take at most
+    /// Sets the options of the job that [`TaskOptions::on_failure`] submits. They take at most
     /// 4,096 bytes as JSON, and must not have inputs.
     ///
-    /// A priority other than 0 replaces that of the failed task, and the metadata is added to that
-    /// of the failed task. The name is ignored, and so is [`TaskOptions::max_waiting`], because a
-    /// full queue must not keep a task from ending.
+    /// A priority other than 0 replaces that of the failed job, and the metadata is added to that
+    /// of the failed job. The name is ignored, and so is [`TaskOptions::max_waiting`], because a
+    /// full queue must not keep a job from ending.
     pub fn on_failure_options(self, options: TaskOptions) -> TaskOptions {
         TaskOptions { on_failure_options: Some(Box::new(options)), ..self }
     }
 
-    /// Marks a task whose handler submits other tasks with [`crate::internal::CallReceipts`].
+    /// Marks a job whose handler submits other jobs with [`crate::internal::CallReceipts`].
     #[doc(hidden)]
     pub fn submit_once(self, submit_once: bool) -> TaskOptions {
         TaskOptions { submit_once, ..self }
@@ -387,7 +384,7 @@ impl TaskOptions {
         self.checked_limit().map(drop)
     }
 
-    /// Checks the options of a function, which each of its tasks can still complete or override.
+    /// Checks the options of a task, which each of its jobs can still complete or override.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` with the name of the invalid option.
@@ -424,12 +421,12 @@ impl TaskOptions {
         Ok(())
     }
 
-    /// Recovers the options from a task's header. It omits those that only concern the submission,
+    /// Recovers the options from a job's header. It omits those that only concern the submission,
     /// such as the delay and the inputs.
-    pub(crate) fn from_head(head: &TaskHead) -> TaskOptions {
+    pub(crate) fn from_head(head: &JobHead) -> TaskOptions {
         let head = &head.options;
         let limit = head.key_limit.as_deref().cloned().unwrap_or_default();
-        let name = Some(head.needs.function().to_owned()).filter(|name| !name.is_empty());
+        let name = Some(head.needs.task().to_owned()).filter(|name| !name.is_empty());
         let needs = head.needs.abilities().map(str::to_owned).collect();
         TaskOptions {
             name,
@@ -467,13 +464,13 @@ impl TaskOptions {
         }
     }
 
-    /// Validates the options and converts them into the header of a task with `payload`.
+    /// Validates the options and converts them into the header of a job with `payload`.
     pub(crate) fn head(
         &self,
         payload: &[u8],
         now_ms: i64,
         max_payload: usize,
-    ) -> Result<TaskHead, Error> {
+    ) -> Result<JobHead, Error> {
         self.check()?;
 
         let delayed = match self.delay_ms {
@@ -496,7 +493,7 @@ impl TaskOptions {
             links: self.links(payload, max_payload)?,
             key: self.key.clone().unwrap_or_default(),
             keep_result_ms: self.keep_result_ms,
-            backoff: TaskBackoff {
+            backoff: JobBackoff {
                 initial_ms: self.initial_backoff_ms,
                 factor: self.backoff_factor,
                 max_ms: self.backoff_cap_ms(),
@@ -516,12 +513,12 @@ impl TaskOptions {
             fairness_key: self.fairness_key.clone(),
         };
 
-        Ok(TaskHead {
+        Ok(JobHead {
             attempt: 1,
             id: self.receipt.clone(),
             options,
             scheduling,
-            ..TaskHead::default()
+            ..JobHead::default()
         })
     }
 
@@ -531,7 +528,7 @@ impl TaskOptions {
         if self.replace && self.key.is_none() {
             return Err(invalid_argument("replace needs a key, which names the task to replace"));
         }
-        // The replaced task keeps its ID, so it could be older than its inputs and close a cycle.
+        // The replaced job keeps its ID, so it could be older than its inputs and close a cycle.
         if self.replace && self.has_inputs() {
             return Err(invalid_argument("replace cannot be combined with inputs or after"));
         }
@@ -549,7 +546,7 @@ impl TaskOptions {
         }
     }
 
-    /// Returns `true` if both options fill the same placeholders from the same tasks.
+    /// Returns `true` if both options fill the same placeholders from the same jobs.
     pub(crate) fn has_same_inputs(&self, other: &TaskOptions) -> bool {
         self.inputs == other.inputs && self.outcomes == other.outcomes
     }
@@ -559,25 +556,25 @@ impl TaskOptions {
     }
 
     fn after_ids(&self) -> Result<Vec<CompactId>, Error> {
-        self.after.iter().map(|task| input_id(task)).collect()
+        self.after.iter().map(|job| input_id(job)).collect()
     }
 
-    /// Validates and returns the links of a task with `payload`.
+    /// Validates and returns the links of a job with `payload`.
     fn links(&self, payload: &[u8], limit: usize) -> Result<Links, Error> {
         if !self.has_inputs() && self.on_failure.is_empty() && !self.submit_once {
             return Ok(Links::default());
         }
         let all = self.inputs.iter().chain(&self.outcomes);
-        let all = all.map(|(at, task)| Ok((&**at, input_id(task.as_str())?)));
+        let all = all.map(|(at, job)| Ok((&**at, input_id(job.as_str())?)));
         let all = all.collect::<Result<Vec<_>, Error>>()?;
         let placeholders = find_placeholders(payload, &all).map_err(invalid_argument)?;
         let after = self.after_ids()?;
         let (inputs, outcomes) = all.split_at(self.inputs.len());
         let required: BTreeSet<_> =
-            inputs.iter().map(|(_, task)| *task).chain(after.clone()).collect();
+            inputs.iter().map(|(_, job)| *job).chain(after.clone()).collect();
         let links = Links::new(placeholders, after, &self.on_failure)
             .with_outcomes(
-                outcomes.iter().map(|(_, task)| *task).filter(|task| !required.contains(task)),
+                outcomes.iter().map(|(_, job)| *job).filter(|job| !required.contains(job)),
             )
             .with_failure_options(self.stored_failure_options()?)
             .with_submit_once(self.submit_once);
@@ -612,7 +609,7 @@ impl TaskOptions {
         Ok(Needs::new(self.name.as_deref().unwrap_or_default(), &self.needs))
     }
 
-    /// Returns the task's limit, whose key defaults to the task's name.
+    /// Returns the job's limit, whose key defaults to the job's name.
     fn checked_limit(&self) -> Result<Option<KeyLimit>, Error> {
         let mut limit = self.get_limit();
         if limit == KeyLimit::default() {
@@ -627,7 +624,7 @@ impl TaskOptions {
     /// Returns the longest delay between attempts. The default limit never shortens the first
     /// delay, but a limit that the caller has chosen does.
     fn backoff_cap_ms(&self) -> u64 {
-        if self.max_backoff_ms == TaskBackoff::default().max_ms {
+        if self.max_backoff_ms == JobBackoff::default().max_ms {
             self.max_backoff_ms.max(self.initial_backoff_ms)
         } else {
             self.max_backoff_ms
@@ -678,9 +675,9 @@ impl TaskOptions {
     }
 }
 
-fn input_id(task: &str) -> Result<CompactId, Error> {
-    let invalid = || format!("invalid input {task:?}: a task ID is \"t-\" followed by its number");
-    CompactId::parse(task).ok_or_else(|| invalid_argument(invalid()))
+fn input_id(job: &str) -> Result<CompactId, Error> {
+    let invalid = || format!("invalid input {job:?}: a task ID is \"t-\" followed by its number");
+    CompactId::parse(job).ok_or_else(|| invalid_argument(invalid()))
 }
 
 /// Returns the number of distinct inputs, or `INVALID_ARGUMENT` if it exceeds the limit.

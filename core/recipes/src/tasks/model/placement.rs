@@ -1,7 +1,7 @@
-//! The rule for which worker gets a task. Masters and claiming workers both apply it. This module
+//! The rule for which worker gets a job. Masters and claiming workers both apply it. This module
 //! performs no I/O and reads no clock.
 //!
-//! A task has at most one [`Objection`] to each worker that can run it. It goes to a free worker
+//! A job has at most one [`Objection`] to each worker that can run it. It goes to a free worker
 //! with the weakest objection, but waits for a busy worker rather than risk an attempt on one that
 //! is likely to fail it.
 
@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::tasks::record::TaskHead;
+use crate::tasks::record::JobHead;
 
-/// How often the tasks that a time limit holds back are considered again.
+/// How often the jobs that a time limit holds back are considered again.
 pub(crate) const RECONSIDER_INTERVAL: Duration = Duration::from_millis(250);
 
 /// A worker is failing if at least this many of its last 8 attempts failed.
@@ -28,18 +28,18 @@ const MEMORY: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Health {
     Healthy,
-    /// The worker is failing, but may receive one new task to show whether it has recovered.
+    /// The worker is failing, but may receive one new job to show whether it has recovered.
     Probing,
     Failing,
 }
 
-/// The reason to prefer another worker for a task, from the weakest to the strongest.
+/// The reason to prefer another worker for a job, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Objection {
     None,
-    /// The worker has just given the task back.
+    /// The worker has just given the job back.
     Declined,
-    /// The worker is [`Health::Probing`], and the task is new.
+    /// The worker is [`Health::Probing`], and the job is new.
     Probe,
     /// An attempt before the latest one failed on the worker.
     FailedEarlier,
@@ -47,21 +47,21 @@ pub(crate) enum Objection {
     FailedLast,
     /// The worker fails most of its attempts, and another worker does not.
     Failing,
-    /// The worker has declined the task because its function does not fit the payload.
+    /// The worker has declined the job because its task does not fit the payload.
     Unfit,
 }
 
-/// Returns the workers that may receive a task, each with the task's objection to it.
+/// Returns the workers that may receive a job, each with the job's objection to it.
 ///
-/// `workers` lists every worker that can run the task, whether or not it is free. The result keeps
+/// `workers` lists every worker that can run the job, whether or not it is free. The result keeps
 /// their order, and is only empty if they are. While `is_patient` is `true`, a retry does not
 /// accept a worker that has failed it if a better one exists.
 pub(crate) fn acceptable<'a, T>(
     workers: impl Iterator<Item = (&'a str, Health, T)> + Clone,
-    head: &TaskHead,
+    head: &JobHead,
     is_patient: bool,
 ) -> Vec<(Objection, T)> {
-    // If every worker fails, the tasks or a shared dependency are at fault.
+    // If every worker fails, the jobs or a shared dependency are at fault.
     let has_healthy = workers.clone().any(|(_, health, _)| health == Health::Healthy);
     let failed_on = head.workers_to_avoid();
     let objection = |id: &str, health| match health {
@@ -93,7 +93,7 @@ fn weakest<T>(pool: &[(Objection, T)]) -> Objection {
     pool.iter().map(|(objection, _)| *objection).min().unwrap_or(Objection::None)
 }
 
-impl TaskHead {
+impl JobHead {
     /// Returns the workers that should not receive the next attempt, least recent failure first.
     fn workers_to_avoid(&self) -> &[String] {
         // A stored record without `failed_on` names only the last worker.
@@ -106,14 +106,14 @@ impl TaskHead {
         &self.history.failed_on
     }
 
-    /// Returns `true` if a waiting task is in the queue because the worker in `last_worker` failed
+    /// Returns `true` if a waiting job is in the queue because the worker in `last_worker` failed
     /// it.
     pub(crate) fn has_just_failed(&self) -> bool {
         self.workers_to_avoid().last() == Some(&self.scheduling.last_worker)
             && self.attempt != self.scheduling.assigned_attempt
     }
 
-    /// Returns `true` if the task avoids some workers, or may have crashed one.
+    /// Returns `true` if the job avoids some workers, or may have crashed one.
     pub(crate) fn is_retry(&self) -> bool {
         self.scheduling.keep_apart_ms > 0
             || !self.workers_to_avoid().is_empty()
@@ -152,7 +152,7 @@ impl Throttle {
         self.failures.count_ones() >= FAILURE_THRESHOLD && self.has_failed_within(MEMORY, now)
     }
 
-    /// Returns the health of a worker that holds `load` tasks.
+    /// Returns the health of a worker that holds `load` jobs.
     pub(crate) fn health(&self, load: usize, now: Instant) -> Health {
         if !self.is_failing(now) {
             Health::Healthy
@@ -174,14 +174,14 @@ mod tests {
     use super::*;
 
     /// Returns the acceptable and the preferred workers among `a`, `b` and `c`.
-    fn choices(health: [Health; 3], head: &TaskHead, is_patient: bool) -> [String; 2] {
+    fn choices(health: [Health; 3], head: &JobHead, is_patient: bool) -> [String; 2] {
         let workers = ["a", "b", "c"].into_iter().zip(health).map(|(id, health)| (id, health, id));
         let pool = acceptable(workers, head, is_patient);
         [pool.iter().map(|(_, id)| *id).collect(), preferred(pool).collect()]
     }
 
-    fn failed_on(workers: &[&str]) -> TaskHead {
-        let mut head = TaskHead::default();
+    fn failed_on(workers: &[&str]) -> JobHead {
+        let mut head = JobHead::default();
         head.history.failed_on = workers.iter().map(|worker| (*worker).to_owned()).collect();
         head
     }
@@ -194,8 +194,8 @@ mod tests {
     }
 
     #[test]
-    fn new_task_accepts_a_probe_and_the_worker_that_declined_it() {
-        let mut head = TaskHead::default();
+    fn new_job_accepts_a_probe_and_the_worker_that_declined_it() {
+        let mut head = JobHead::default();
         head.scheduling.last_worker = "a".to_owned();
         assert_eq!(choices([Healthy, Healthy, Probing], &head, true), ["abc", "b"]);
         assert_eq!(choices([Healthy, Failing, Probing], &head, true), ["ac", "a"]);

@@ -1,4 +1,4 @@
-//! Keeps the retry of a cancelled task from starting beside its handler, if the assignment was
+//! Keeps the retry of a cancelled job from starting beside its handler, if the assignment was
 //! deleted instead of [marked](crate::tasks::record::mark).
 //!
 //! That happens for workers without an App, and if the servers refuse the mark. The retry waits
@@ -8,17 +8,17 @@
 use crate::tasks::model::offers::REPORT_DELAY;
 use crate::tasks::model::options::millis;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{CancelledRun, Cause, DeadHead, TaskHead, TaskId, WorkerHead};
+use crate::tasks::record::{CancelledRun, Cause, DeadHead, JobHead, JobId, WorkerHead};
 
 impl CancelledRun {
     /// Returns the cancelled attempt whose handler may still be running, given the dead letter of
-    /// `task` and the time of its creation.
-    pub(crate) fn of(task: &TaskId, letter: &DeadHead, at_ms: i64) -> Option<CancelledRun> {
+    /// `job` and the time of its creation.
+    pub(crate) fn of(job: &JobId, letter: &DeadHead, at_ms: i64) -> Option<CancelledRun> {
         let is_cancelled = letter.cause == Cause::Cancelled && letter.failed_input.is_none();
         if is_cancelled && !letter.worker.is_empty() && !letter.stopped {
-            Some(CancelledRun { task: CompactId::of(task)?, at_ms })
+            Some(CancelledRun { job: CompactId::of(job)?, at_ms })
         } else {
-            letter.task.as_ref()?.scheduling.cancelled_run
+            letter.job.as_ref()?.scheduling.cancelled_run
         }
     }
 
@@ -29,13 +29,13 @@ impl CancelledRun {
     }
 }
 
-impl TaskHead {
-    /// Returns `true` if one of `workers` reports the cancelled handler that this task waits for.
+impl JobHead {
+    /// Returns `true` if one of `workers` reports the cancelled handler that this job waits for.
     pub(crate) fn awaits_handler<'a>(
         &self,
         mut workers: impl Iterator<Item = &'a WorkerHead>,
     ) -> bool {
         let run = self.scheduling.cancelled_run;
-        run.is_some_and(|run| workers.any(|worker| worker.lingering_tasks.contains(&run.task)))
+        run.is_some_and(|run| workers.any(|worker| worker.lingering_jobs.contains(&run.job)))
     }
 }

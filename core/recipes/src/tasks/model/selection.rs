@@ -6,7 +6,7 @@ pub(crate) mod text;
 use self::text::TextSearch;
 use crate::tasks::model::error_kind::pattern_of;
 use crate::tasks::model::state::{JobState, STATES};
-use crate::tasks::model::task::{FoundTask, PLACES, TaskState};
+use crate::tasks::model::task::{FoundJob, PLACES, Place};
 
 /// The jobs to which a listing or a bulk operation applies.
 #[derive(Clone, Debug)]
@@ -14,7 +14,7 @@ use crate::tasks::model::task::{FoundTask, PLACES, TaskState};
 pub struct JobSelection {
     states: Vec<JobState>,
     /// The kinds of record that are selected in addition to `states`.
-    kinds: Vec<TaskState>,
+    kinds: Vec<Place>,
     names: Option<Vec<String>>,
     error_types: Vec<String>,
     /// The name and the message pattern of a group of failures.
@@ -40,7 +40,7 @@ impl JobSelection {
         JobSelection::new(STATES.map(|(state, _)| state))
     }
 
-    /// Selects only the jobs whose function has one of these names. An empty name selects the jobs
+    /// Selects only the jobs whose task has one of these names. An empty name selects the jobs
     /// without one.
     pub fn names(self, names: impl IntoIterator<Item = impl Into<String>>) -> JobSelection {
         JobSelection { names: Some(names.into_iter().map(Into::into).collect()), ..self }
@@ -54,7 +54,7 @@ impl JobSelection {
     }
 
     /// Also selects the jobs whose record is of one of these kinds, whatever their state.
-    pub(crate) fn kinds(self, kinds: impl IntoIterator<Item = TaskState>) -> JobSelection {
+    pub(crate) fn kinds(self, kinds: impl IntoIterator<Item = Place>) -> JobSelection {
         JobSelection { kinds: kinds.into_iter().collect(), ..self }
     }
 
@@ -69,10 +69,10 @@ impl JobSelection {
     }
 
     /// Returns the places in which a selected job can be stored, in the order of [`PLACES`].
-    pub(crate) fn places(&self) -> Vec<TaskState> {
-        let can_be_in = |place: &TaskState| {
+    pub(crate) fn places(&self) -> Vec<Place> {
+        let can_be_in = |place: &Place| {
             // A cancelled job counts as dead while its handler is still running.
-            let has_marked = *place == TaskState::Assigned && self.kinds.contains(&TaskState::Dead);
+            let has_marked = *place == Place::Assigned && self.kinds.contains(&Place::Dead);
             self.kinds.contains(place)
                 || has_marked
                 || self.states.iter().any(|state| state.can_be_in(*place))
@@ -82,7 +82,7 @@ impl JobSelection {
 
     /// Returns `true` if the caller needs the servers' time to tell delayed jobs from due ones.
     pub(crate) fn depends_on_time(&self) -> bool {
-        self.states.iter().any(|state| state.can_be_in(TaskState::Waiting))
+        self.states.iter().any(|state| state.can_be_in(Place::Waiting))
     }
 
     /// Returns `true` if jobs are selected by their task or by their failure.
@@ -91,10 +91,10 @@ impl JobSelection {
     }
 
     /// Checks every condition except the state, which can take further reads.
-    pub(crate) fn has_record(&self, job: &FoundTask) -> bool {
+    pub(crate) fn has_record(&self, job: &FoundJob) -> bool {
         let error_type = job.head.history.error_type();
         let (name, pattern) = &self.failure;
-        self.names.as_ref().is_none_or(|names| names.iter().any(|name| name == job.function()))
+        self.names.as_ref().is_none_or(|names| names.iter().any(|name| name == job.task()))
             && (self.error_types.is_empty()
                 || self.error_types.iter().any(|wanted| wanted == error_type))
             && name.as_deref().is_none_or(|name| Some(name) == job.error_name())
@@ -103,11 +103,11 @@ impl JobSelection {
     }
 
     /// Returns `true` if `job` is selected in any state.
-    pub(crate) fn has_kind_of(&self, job: &FoundTask) -> bool {
+    pub(crate) fn has_kind_of(&self, job: &FoundJob) -> bool {
         self.kinds.contains(&job.state())
     }
 
-    pub(crate) fn has_state(&self, job: &FoundTask, state: JobState) -> bool {
+    pub(crate) fn has_state(&self, job: &FoundJob, state: JobState) -> bool {
         self.states.contains(&state) || self.has_kind_of(job)
     }
 }

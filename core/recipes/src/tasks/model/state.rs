@@ -9,7 +9,7 @@ use pinfold_client::{Error, Stat};
 use serde::Serialize;
 
 use crate::base::session::invalid_argument;
-use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::task::{FoundJob, Place};
 use crate::tasks::record::Cause;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::starts::StartRecord;
@@ -62,55 +62,55 @@ impl JobState {
     }
 
     /// Returns `true` if a job in this state can be stored in `place`.
-    pub(crate) fn can_be_in(self, place: TaskState) -> bool {
+    pub(crate) fn can_be_in(self, place: Place) -> bool {
         match self {
-            JobState::Waiting => matches!(place, TaskState::Waiting | TaskState::Assigned),
-            JobState::Delayed | JobState::Blocked => place == TaskState::Waiting,
-            JobState::Running => place == TaskState::Assigned,
-            JobState::Done => place == TaskState::Done,
-            JobState::Failed => place == TaskState::Dead,
-            JobState::Cancelled => matches!(place, TaskState::Assigned | TaskState::Dead),
+            JobState::Waiting => matches!(place, Place::Waiting | Place::Assigned),
+            JobState::Delayed | JobState::Blocked => place == Place::Waiting,
+            JobState::Running => place == Place::Assigned,
+            JobState::Done => place == Place::Done,
+            JobState::Failed => place == Place::Dead,
+            JobState::Cancelled => matches!(place, Place::Assigned | Place::Dead),
         }
     }
 }
 
-/// The inputs of [`classify`] other than the task's own record.
+/// The inputs of [`classify`] other than the job's own record.
 #[derive(Debug, Default)]
 pub(crate) struct Facts<'a> {
     /// The servers' time in milliseconds since the Unix epoch.
     pub(crate) now_ms: i64,
-    /// For a waiting task, the tasks that it awaits.
+    /// For a waiting job, the jobs that it awaits.
     pub(crate) inputs: Inputs,
-    /// For an assigned task, its worker.
+    /// For an assigned job, its worker.
     pub(crate) holder: Option<&'a Holder>,
 }
 
-/// The progress of the tasks that a waiting task awaits.
+/// The progress of the jobs that a waiting job awaits.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Inputs {
-    /// The first task without a result.
+    /// The first job without a result.
     pub(crate) pending: Option<CompactId>,
-    /// The number of tasks with a result.
+    /// The number of jobs with a result.
     pub(crate) done: usize,
     /// The creation time of the latest result.
     latest_ms: i64,
 }
 
 impl Inputs {
-    /// Adds one awaited task, with the stat of its result if it has one. A reader that only needs
-    /// the state may stop at the first task without a result.
-    pub(crate) fn add(&mut self, task: CompactId, result: Option<&Stat>) {
+    /// Adds one awaited job, with the stat of its result if it has one. A reader that only needs
+    /// the state may stop at the first job without a result.
+    pub(crate) fn add(&mut self, job: CompactId, result: Option<&Stat>) {
         match result {
             Some(stat) => {
                 self.done += 1;
                 self.latest_ms = self.latest_ms.max(stat.ctime);
             }
-            None => self.pending = Some(self.pending.map_or(task, |first| first.min(task))),
+            None => self.pending = Some(self.pending.map_or(job, |first| first.min(job))),
         }
     }
 }
 
-/// The worker to which a task is assigned.
+/// The worker to which a job is assigned.
 #[derive(Debug, Default)]
 pub(crate) struct Holder {
     /// The czxid of the worker's registration, or `None` if it has none.
@@ -131,26 +131,26 @@ pub(crate) enum Standing {
     Due {
         since_ms: i64,
     },
-    /// A live worker holds the task, but has not recorded its start.
+    /// A live worker holds the job, but has not recorded its start.
     Offered,
-    /// The task is still assigned to a worker that has vanished.
+    /// The job is still assigned to a worker that has vanished.
     Orphaned {
         was_started: bool,
     },
     Running,
-    /// The task has been cancelled and retried, and its handler has not ended yet.
+    /// The job has been cancelled and retried, and its handler has not ended yet.
     Restarting,
     Done,
     Failed,
     Cancelled,
 }
 
-/// Decides the state of a task.
-pub(crate) fn classify(task: &FoundTask, facts: &Facts<'_>) -> Standing {
-    let head = &task.head;
-    match task.state() {
-        TaskState::Waiting if task.sequel.is_some() => Standing::Restarting,
-        TaskState::Waiting => match (facts.inputs.pending, task.due_ms()) {
+/// Decides the state of a job.
+pub(crate) fn classify(job: &FoundJob, facts: &Facts<'_>) -> Standing {
+    let head = &job.head;
+    match job.state() {
+        Place::Waiting if job.sequel.is_some() => Standing::Restarting,
+        Place::Waiting => match (facts.inputs.pending, job.due_ms()) {
             (Some(input), _) => Standing::Blocked { input, done: facts.inputs.done },
             (None, Some(until_ms)) if until_ms > facts.now_ms => Standing::Delayed { until_ms },
             (None, due_ms) => {
@@ -158,9 +158,9 @@ pub(crate) fn classify(task: &FoundTask, facts: &Facts<'_>) -> Standing {
                 Standing::Due { since_ms: due_ms.max(head.history.submitted_ms) }
             }
         },
-        TaskState::Assigned => {
-            let id = &task.id;
-            let czxid = task.stat.czxid;
+        Place::Assigned => {
+            let id = &job.id;
+            let czxid = job.stat.czxid;
             let was_started = !head.counts_from_start()
                 || facts.holder.is_some_and(|holder| holder.starts.covers(id, czxid));
             // A worker that returns under the same ID does not resume its earlier assignments.
@@ -173,8 +173,8 @@ pub(crate) fn classify(task: &FoundTask, facts: &Facts<'_>) -> Standing {
                 Standing::Offered
             }
         }
-        TaskState::Done => Standing::Done,
-        TaskState::Dead => match head.history.last_failure.as_ref().map(|last| last.cause) {
+        Place::Done => Standing::Done,
+        Place::Dead => match head.history.last_failure.as_ref().map(|last| last.cause) {
             Some(Cause::Cancelled) => Standing::Cancelled,
             _ => Standing::Failed,
         },
@@ -197,15 +197,15 @@ impl Standing {
         }
     }
 
-    /// Returns the number of the task's attempts that have started.
-    pub(crate) fn attempts(self, task: &FoundTask) -> u32 {
+    /// Returns the number of the job's attempts that have started.
+    pub(crate) fn attempts(self, job: &FoundJob) -> u32 {
         // The header counts the next attempt, unless a worker has started the current one.
         let is_counted = match self {
             Standing::Offered
             | Standing::Orphaned { was_started: false }
             | Standing::Restarting => false,
-            _ => !task.worker.is_empty() || task.head.options.links.forward().is_some(),
+            _ => !job.worker.is_empty() || job.head.options.links.forward().is_some(),
         };
-        task.head.attempt.saturating_sub((!is_counted).into())
+        job.head.attempt.saturating_sub((!is_counted).into())
     }
 }

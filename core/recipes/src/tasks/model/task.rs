@@ -1,4 +1,4 @@
-//! A task as a reader finds it, in one form for all four kinds of record.
+//! A job as a reader finds it, in one form for all four kinds of record.
 
 use bytes::Bytes;
 use pinfold_client::Stat;
@@ -10,55 +10,54 @@ use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::links::MAX_INPUTS;
 use crate::tasks::record::mark::Sequel;
 use crate::tasks::record::needs::Needs;
-use crate::tasks::record::{Cause, DeadHead, LastFailure, ResultHead, TaskHead, TaskId};
+use crate::tasks::record::{Cause, DeadHead, JobHead, JobId, LastFailure, ResultHead};
 
-/// The state of a task.
+/// The state of a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum TaskState {
-    /// The task is waiting for a worker or is not due yet.
+pub enum Place {
+    /// The job is waiting for a worker or is not due yet.
     Waiting,
-    /// The task is held by a worker. [`crate::TaskStatus::waits_for`] is empty if it is running.
+    /// The job is held by a worker. [`crate::JobStatus::waits_for`] is empty if it is running.
     Assigned,
-    /// The task has a committed result.
+    /// The job has a committed result.
     Done,
-    /// The task failed permanently or was cancelled, and has a dead letter.
+    /// The job failed permanently or was cancelled, and has a dead letter.
     Dead,
 }
 
-/// Every place of a task, in the order in which a task moves through them.
-pub(crate) const PLACES: [TaskState; 4] =
-    [TaskState::Waiting, TaskState::Assigned, TaskState::Done, TaskState::Dead];
+/// Every place of a job, in the order in which a job moves through them.
+pub(crate) const PLACES: [Place; 4] = [Place::Waiting, Place::Assigned, Place::Done, Place::Dead];
 
-impl TaskState {
-    /// Returns the path of the znode under which the tasks in this state are stored.
+impl Place {
+    /// Returns the path of the znode under which the jobs in this state are stored.
     pub(crate) fn parent(self, layout: &Layout) -> String {
         match self {
-            TaskState::Waiting => layout.tasks(),
-            TaskState::Assigned => layout.assign(),
-            TaskState::Done => layout.results(),
-            TaskState::Dead => layout.dead(),
+            Place::Waiting => layout.jobs(),
+            Place::Assigned => layout.assign(),
+            Place::Done => layout.results(),
+            Place::Dead => layout.dead(),
         }
     }
 
     /// Returns the name of the state: `waiting`, `assigned`, `done` or `dead`.
     pub fn as_str(self) -> &'static str {
         match self {
-            TaskState::Waiting => "waiting",
-            TaskState::Assigned => "assigned",
-            TaskState::Done => "done",
-            TaskState::Dead => "dead",
+            Place::Waiting => "waiting",
+            Place::Assigned => "assigned",
+            Place::Done => "done",
+            Place::Dead => "dead",
         }
     }
 }
 
-/// The decoded record of a task, in one form for all states.
-pub(crate) struct FoundTask {
-    pub(crate) id: TaskId,
-    pub(crate) place: TaskState,
+/// The decoded record of a job, in one form for all states.
+pub(crate) struct FoundJob {
+    pub(crate) id: JobId,
+    pub(crate) place: Place,
     pub(crate) worker: String,
     pub(crate) stat: Stat,
     /// The header. For a result, it has only the fields that the result keeps.
-    pub(crate) head: TaskHead,
+    pub(crate) head: JobHead,
     /// The known part of the payload and the size of the whole, unless a result does not keep it.
     pub(crate) payload: Option<(Bytes, usize)>,
     pub(crate) result: Option<Bytes>,
@@ -67,22 +66,16 @@ pub(crate) struct FoundTask {
     pub(crate) failed_input: Option<CompactId>,
     /// For an assignment that has been cancelled, what follows the end of its handler.
     pub(crate) sequel: Option<Sequel>,
-    /// For a result, the tasks that it depended on.
+    /// For a result, the jobs that it depended on.
     former_inputs: Vec<[CompactId; 2]>,
 }
 
-impl FoundTask {
-    pub(crate) fn new(
-        id: TaskId,
-        place: TaskState,
-        worker: String,
-        data: Bytes,
-        stat: Stat,
-    ) -> Self {
-        let is_finished = matches!(place, TaskState::Done | TaskState::Dead);
-        let head = TaskHead::without_deadlines();
+impl FoundJob {
+    pub(crate) fn new(id: JobId, place: Place, worker: String, data: Bytes, stat: Stat) -> Self {
+        let is_finished = matches!(place, Place::Done | Place::Dead);
+        let head = JobHead::without_deadlines();
         let payload = None;
-        let mut found = FoundTask {
+        let mut found = FoundJob {
             id,
             place,
             worker,
@@ -118,31 +111,31 @@ impl FoundTask {
 
     fn read_record(&mut self, data: &Bytes) -> Result<(), String> {
         let payload = match self.place {
-            TaskState::Waiting | TaskState::Assigned => {
+            Place::Waiting | Place::Assigned => {
                 let (head, payload) = decode(data)?;
                 self.read_unfinished(head);
                 // A client that has not learned the servers' time yet records no submission time.
-                if self.place == TaskState::Waiting && self.head.history.submitted_ms == 0 {
+                if self.place == Place::Waiting && self.head.history.submitted_ms == 0 {
                     self.head.history.submitted_ms = self.stat.ctime;
                 }
                 payload
             }
-            TaskState::Dead => {
+            Place::Dead => {
                 let (dead, payload) = decode::<DeadHead>(data)?;
                 self.record_end(dead.ended_ms);
                 self.failed_input = dead.failed_input;
-                let DeadHead { attempt, worker, cause, reason, trace, error_type, task, .. } = dead;
+                let DeadHead { attempt, worker, cause, reason, trace, error_type, job, .. } = dead;
                 let last = LastFailure { cause, reason, trace };
-                let task = task.map_or_else(|| self.head.clone(), |task| task.unmarked());
-                let history = task.history.with_failure(last, error_type);
-                self.head = TaskHead { attempt, history, ..task };
+                let job = job.map_or_else(|| self.head.clone(), |job| job.unmarked());
+                let history = job.history.with_failure(last, error_type);
+                self.head = JobHead { attempt, history, ..job };
                 self.worker = worker;
                 payload
             }
-            TaskState::Done => {
+            Place::Done => {
                 let (done, result) = decode::<ResultHead>(data)?;
                 self.record_end(done.ended_ms);
-                let TaskHead { attempt, options, history, .. } = &mut self.head;
+                let JobHead { attempt, options, history, .. } = &mut self.head;
                 *attempt = done.attempt;
                 history.submitted_ms = done.submitted_ms;
                 history.started_ms = done.started_ms;
@@ -161,10 +154,10 @@ impl FoundTask {
         Ok(())
     }
 
-    /// Reads the header of a waiting or assigned task. A task with a mark appears as it will once
+    /// Reads the header of a waiting or assigned job. A job with a mark appears as it will once
     /// its handler has ended.
-    fn read_unfinished(&mut self, head: TaskHead) {
-        let mark = head.mark().filter(|_| self.place == TaskState::Assigned).cloned();
+    fn read_unfinished(&mut self, head: JobHead) {
+        let mark = head.mark().filter(|_| self.place == Place::Assigned).cloned();
         self.head = head.unmarked();
         let Some(mark) = mark else { return };
         let history = std::mem::take(&mut self.head.history);
@@ -179,16 +172,16 @@ impl FoundTask {
         }
     }
 
-    /// Returns the state that callers see, which differs from `place` for a task with a mark.
-    pub(crate) fn state(&self) -> TaskState {
+    /// Returns the state that callers see, which differs from `place` for a job with a mark.
+    pub(crate) fn state(&self) -> Place {
         match self.sequel {
             None => self.place,
-            Some(Sequel::Retry) => TaskState::Waiting,
-            Some(_) => TaskState::Dead,
+            Some(Sequel::Retry) => Place::Waiting,
+            Some(_) => Place::Dead,
         }
     }
 
-    /// Returns `true` if the task has been deleted, and only its handler has not ended yet.
+    /// Returns `true` if the job has been deleted, and only its handler has not ended yet.
     pub(crate) fn is_deleted(&self) -> bool {
         self.sequel.is_some_and(Sequel::is_deletion)
     }
@@ -200,35 +193,35 @@ impl FoundTask {
         }
     }
 
-    pub(crate) fn function(&self) -> &str {
-        self.head.options.needs.function()
+    pub(crate) fn task(&self) -> &str {
+        self.head.options.needs.task()
     }
 
-    /// Returns the task's inputs, followed by the task whose output its handler has returned.
+    /// Returns the job's inputs, followed by the job whose output its handler has returned.
     pub(crate) fn dependencies(&self) -> Vec<CompactId> {
         self.head.options.links.dependencies()
     }
 
-    /// Returns the tasks that a task with a result depended on.
+    /// Returns the jobs that a job with a result depended on.
     pub(crate) fn former_dependencies(&self) -> impl Iterator<Item = CompactId> {
         CompactId::in_ranges(&self.former_inputs).take(MAX_INPUTS + 1)
     }
 
     pub(crate) fn due_ms(&self) -> Option<i64> {
-        let due = DueTime::of(&self.head, &self.stat).filter(|_| self.place == TaskState::Waiting);
+        let due = DueTime::of(&self.head, &self.stat).filter(|_| self.place == Place::Waiting);
         due.map(|due| due.at_ms)
     }
 
     pub(crate) fn path(&self, layout: &Layout) -> String {
-        FoundTask::path_of(layout, &self.id, self.place, &self.worker)
+        FoundJob::path_of(layout, &self.id, self.place, &self.worker)
     }
 
-    pub(crate) fn path_of(layout: &Layout, id: &TaskId, place: TaskState, worker: &str) -> String {
+    pub(crate) fn path_of(layout: &Layout, id: &JobId, place: Place, worker: &str) -> String {
         match place {
-            TaskState::Waiting => layout.task(id),
-            TaskState::Assigned => layout.assignment(worker, id),
-            TaskState::Done => layout.result(id),
-            TaskState::Dead => layout.dead_letter(id),
+            Place::Waiting => layout.job(id),
+            Place::Assigned => layout.assignment(worker, id),
+            Place::Done => layout.result(id),
+            Place::Dead => layout.dead_letter(id),
         }
     }
 }
@@ -248,9 +241,9 @@ mod tests {
         ] {
             let head =
                 ResultHead { submitted_ms: 100, started_ms, ended_ms, ..ResultHead::default() };
-            let id = TaskId::parse("t-0000000001").expect("valid task ID");
+            let id = JobId::parse("t-0000000001").expect("valid task ID");
             let data = encode(&head, b"");
-            let found = FoundTask::new(id, TaskState::Done, String::new(), data, Stat::default());
+            let found = FoundJob::new(id, Place::Done, String::new(), data, Stat::default());
             assert_eq!((found.head.history.started_ms, found.ended_ms.unwrap_or(0)), expected);
         }
     }

@@ -1,11 +1,11 @@
-//! Reads, writes and deletes the receipts of the tasks that one task has submitted.
+//! Reads, writes and deletes the receipts of the jobs that one job has submitted.
 //!
-//! A receipt is created in the same multi as its task, so it proves that the task was submitted.
-//! A second write adds the task's ID. If that write is missing, the next attempt searches for the
-//! task, whose submission ID starts with the name of the receipt.
+//! A receipt is created in the same multi as its job, so it proves that the job was submitted.
+//! A second write adds the job's ID. If that write is missing, the next attempt searches for the
+//! job, whose submission ID starts with the name of the receipt.
 //!
-//! The znode above a task's receipts has version 0 until the master starts to delete them. Every
-//! submission checks that, so a handler that outlives its task cannot submit anything again.
+//! The znode above a job's receipts has version 0 until the master starts to delete them. Every
+//! submission checks that, so a handler that outlives its job cannot submit anything again.
 
 use std::collections::HashSet;
 
@@ -24,29 +24,29 @@ use crate::tasks::operations::discards::{Ending, ending};
 use crate::tasks::operations::inputs::keep_ids;
 use crate::tasks::operations::locate::{Location, Presence, locate, presence};
 use crate::tasks::operations::submission::find_by_receipt;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::call_receipt::{parent_of, receipt_of};
 
 /// The maximum number of receipts that are written concurrently.
 const MAX_IN_FLIGHT: usize = 256;
 /// The maximum number of receipts that one multi deletes.
 const MAX_DELETIONS: usize = 512;
-/// Stands for a task that was deleted before its ID was recorded. No task has this ID.
-const DELETED_TASK: &str = "t-0";
+/// Stands for a job that was deleted before its ID was recorded. No job has this ID.
+const DELETED_JOB: &str = "t-0";
 
-/// The receipts of one task.
+/// The receipts of one job.
 pub(crate) struct CallReceiptStore<'a> {
     pub(crate) client: &'a Client,
     pub(crate) layout: &'a Layout,
-    pub(crate) parent: &'a TaskId,
+    pub(crate) parent: &'a JobId,
 }
 
 impl CallReceiptStore<'_> {
-    /// Returns the task that was submitted with each receipt, or `None` if there is none yet.
+    /// Returns the job that was submitted with each receipt, or `None` if there is none yet.
     ///
     /// # Errors
-    /// Returns `CLAIM_LOST` if the parent can no longer submit tasks. Also fails if a request does.
-    pub(crate) async fn look_up(&self, names: &[&str]) -> Result<Vec<Option<TaskId>>, Error> {
+    /// Returns `CLAIM_LOST` if the parent can no longer submit jobs. Also fails if a request does.
+    pub(crate) async fn look_up(&self, names: &[&str]) -> Result<Vec<Option<JobId>>, Error> {
         let &CallReceiptStore { client, layout, parent } = self;
         // An earlier attempt may have written its receipts through another server.
         let synced = client.sync(layout.root());
@@ -60,23 +60,23 @@ impl CallReceiptStore<'_> {
 
         let paths = names.iter().map(|name| layout.receipt(name)).collect();
         let mut receipts = read_each(client, paths, Client::get).await?;
-        let parse = |data: &Bytes| str::from_utf8(data).ok().and_then(TaskId::parse);
+        let parse = |data: &Bytes| str::from_utf8(data).ok().and_then(JobId::parse);
 
-        // A receipt that was created complete names a task that was found by its key. Deleting that
-        // task does not delete the receipt.
+        // A receipt that was created complete names a job that was found by its key. Deleting that
+        // job does not delete the receipt.
         let adopted = names.iter().zip(&mut receipts).filter_map(|(name, receipt)| {
             let (data, _) = receipt.as_ref().filter(|(_, stat)| stat.version == 0)?;
             Some((*name, parse(data)?, receipt))
         });
         let checks: Vec<_> = adopted
-            .map(|(name, task, receipt)| self.drop_if_discarded(name, task, receipt))
+            .map(|(name, job, receipt)| self.drop_if_discarded(name, job, receipt))
             .collect();
         let checks =
             stream::iter(checks).buffer_unordered(window(client, MAX_IN_FLIGHT).div_ceil(4));
         checks.try_collect::<()>().await?;
 
-        // A receipt is created together with its task, whose ID is only added afterwards. If that
-        // has not happened, the task has to be searched for.
+        // A receipt is created together with its job, whose ID is only added afterwards. If that
+        // has not happened, the job has to be searched for.
         let mut incomplete = HashSet::new();
         let mut since = i64::MAX;
         for (name, receipt) in names.iter().zip(&receipts) {
@@ -86,25 +86,25 @@ impl CallReceiptStore<'_> {
             }
         }
         let found = find_by_receipt(client, layout, incomplete, since).await?;
-        self.record(found.iter().map(|(name, task)| (name.clone(), task.clone())).collect()).await;
+        self.record(found.iter().map(|(name, job)| (name.clone(), job.clone())).collect()).await;
 
-        let task_of = |(name, receipt): (&&str, &Option<(Bytes, _)>)| {
-            let task = parse(&receipt.as_ref()?.0).or_else(|| found.get(*name).cloned());
-            task.or_else(|| TaskId::parse(DELETED_TASK))
+        let job_of = |(name, receipt): (&&str, &Option<(Bytes, _)>)| {
+            let job = parse(&receipt.as_ref()?.0).or_else(|| found.get(*name).cloned());
+            job.or_else(|| JobId::parse(DELETED_JOB))
         };
-        Ok(names.iter().zip(&receipts).map(task_of).collect())
+        Ok(names.iter().zip(&receipts).map(job_of).collect())
     }
 
-    /// Deletes the receipt `name` if `task` has been deleted without succeeding.
+    /// Deletes the receipt `name` if `job` has been deleted without succeeding.
     async fn drop_if_discarded(
         &self,
         name: &str,
-        task: TaskId,
+        job: JobId,
         receipt: &mut Option<(Bytes, Stat)>,
     ) -> Result<(), Error> {
         let &CallReceiptStore { client, layout, .. } = self;
-        if presence(client, layout, &task).await? == Presence::Gone
-            && ending(client, layout, &task).await? == Ending::Discarded
+        if presence(client, layout, &job).await? == Presence::Gone
+            && ending(client, layout, &job).await? == Ending::Discarded
         {
             match client.delete(&layout.receipt(name), 0).await {
                 Err(error) if !error.is(NoNode) && !error.is(BadVersion) => return Err(error),
@@ -120,7 +120,7 @@ impl CallReceiptStore<'_> {
         let Some(Location::Assigned { worker, .. }) = locate(client, layout, parent).await? else {
             return Err(self.ended_error());
         };
-        // Receipts know their parent and their tasks by ID, so a replay must not change one.
+        // Receipts know their parent and their jobs by ID, so a replay must not change one.
         keep_ids(client, layout).await?;
         let creator = layout.creator(client).await?;
         creator.ensure_znodes(client, &[layout.receipts()]).await?;
@@ -143,21 +143,21 @@ impl CallReceiptStore<'_> {
         claim_lost(&layout.receipts_of(parent), message)
     }
 
-    /// Writes the ID of each task to its receipt. After a failure, the next attempt repairs it.
-    pub(crate) async fn record(&self, tasks: Vec<(String, TaskId)>) {
-        let write = |(name, task): (String, TaskId)| async move {
-            if let Err(error) = self.write(&name, &task).await {
-                tracing::debug!(%error, %task, "cannot write the task ID to its receipt");
+    /// Writes the ID of each job to its receipt. After a failure, the next attempt repairs it.
+    pub(crate) async fn record(&self, jobs: Vec<(String, JobId)>) {
+        let write = |(name, job): (String, JobId)| async move {
+            if let Err(error) = self.write(&name, &job).await {
+                tracing::debug!(%error, task = %job, "cannot write the task ID to its receipt");
             }
         };
-        stream::iter(tasks).for_each_concurrent(window(self.client, MAX_IN_FLIGHT), write).await;
+        stream::iter(jobs).for_each_concurrent(window(self.client, MAX_IN_FLIGHT), write).await;
     }
 
-    async fn write(&self, name: &str, task: &TaskId) -> Result<(), Error> {
+    async fn write(&self, name: &str, job: &JobId) -> Result<(), Error> {
         let &CallReceiptStore { client, layout, .. } = self;
-        let data = Bytes::from(task.to_string());
+        let data = Bytes::from(job.to_string());
         match client.set(&layout.receipt(name), data.clone(), -1).await {
-            // The submission has returned an existing task with the same key.
+            // The submission has returned an existing job with the same key.
             Err(error) if error.is(NoNode) => {
                 let creator = layout.creator(client).await?;
                 client.multi(creation_ops(&creator, layout, name, data)).await.map(drop)
@@ -195,13 +195,13 @@ pub(crate) fn receipt_ops(creator: &Creator, layout: &Layout, id: &str) -> Vec<M
     receipt_of(id).map(|name| creation_ops(creator, layout, name, Bytes::new())).unwrap_or_default()
 }
 
-fn creation_ops(creator: &Creator, layout: &Layout, name: &str, task: Bytes) -> Vec<MultiOp> {
+fn creation_ops(creator: &Creator, layout: &Layout, name: &str, job: Bytes) -> Vec<MultiOp> {
     let check = parent_of(name)
         .map(|parent| MultiOp::Check { path: layout.receipts_of(&parent), version: 0 });
-    check.into_iter().chain([creator.persistent_op(layout.receipt(name), task)]).collect()
+    check.into_iter().chain([creator.persistent_op(layout.receipt(name), job)]).collect()
 }
 
-/// Returns `true` if a multi failed at the receipt of a task or of an outbox row, because of a
+/// Returns `true` if a multi failed at the receipt of a job or of an outbox row, because of a
 /// concurrent change.
 pub(crate) fn is_receipt_conflict(layout: &Layout, error: &Error) -> bool {
     let is_receipt =
@@ -212,8 +212,8 @@ pub(crate) fn is_receipt_conflict(layout: &Layout, error: &Error) -> bool {
 
 /// Returns the operation that deletes the receipt of the submission `id`, if there is one.
 ///
-/// It accompanies the deletion of a task that has no result, so that the parent's next attempt
-/// submits that task again.
+/// It accompanies the deletion of a job that has no result, so that the parent's next attempt
+/// submits that job again.
 pub(crate) async fn receipt_deletion(
     client: &Client,
     layout: &Layout,

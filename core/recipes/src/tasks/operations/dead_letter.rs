@@ -1,4 +1,4 @@
-//! Creating and reading dead letters, the records of tasks that failed permanently or were
+//! Creating and reading dead letters, the records of jobs that failed permanently or were
 //! cancelled.
 
 use std::future::ready;
@@ -20,29 +20,29 @@ use crate::tasks::operations::clock::now;
 use crate::tasks::operations::locate::locate;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::{
-    CancelledRun, Cause, DeadHead, History, LastFailure, Scheduling, TaskHead, TaskId,
+    CancelledRun, Cause, DeadHead, History, JobHead, JobId, LastFailure, Scheduling,
     truncate_reason,
 };
 
 /// The maximum number of concurrent dead letter reads.
 const MAX_IN_FLIGHT: usize = 64;
 
-/// The number of initial versions through which a task's dead letters cycle. Each version above 0
+/// The number of initial versions through which a job's dead letters cycle. Each version above 0
 /// costs an operation.
 const LETTER_VERSIONS: i32 = 16;
 
 const CAUSES: [Cause; 5] =
     [Cause::Failed, Cause::Vanished, Cause::Deadline, Cause::Cancelled, Cause::Unreadable];
 
-/// The record of a task that failed permanently or was cancelled.
+/// The record of a job that failed permanently or was cancelled.
 #[derive(Clone, Debug, PartialEq)]
 pub struct DeadLetter {
-    /// The ID of the task.
-    pub task: TaskId,
-    /// The number of the last attempt, starting at 1. It is 0 if the znode was not a valid task
+    /// The ID of the job.
+    pub job: JobId,
+    /// The number of the last attempt, starting at 1. It is 0 if the znode was not a valid job
     /// record.
     pub attempt: u32,
-    /// The ID of the worker that held the task. Empty if the task was not assigned.
+    /// The ID of the worker that held the job. Empty if the job was not assigned.
     pub worker: String,
     /// The category of the failure.
     pub cause: Cause,
@@ -53,28 +53,28 @@ pub struct DeadLetter {
     /// The stack trace of the handler's most recent exception, truncated to 8 KiB. Empty if there
     /// is none.
     pub trace: String,
-    /// The time at which the task became a dead letter, in milliseconds since the Unix epoch, or 0
+    /// The time at which the job became a dead letter, in milliseconds since the Unix epoch, or 0
     /// if unknown.
     pub ended_ms: i64,
-    /// The payload that was submitted. If the znode was not a valid task record, this is its raw
+    /// The payload that was submitted. If the znode was not a valid job record, this is its raw
     /// data.
     pub payload: Bytes,
-    /// The options that the task was submitted with, or the defaults if they are unknown. Those
+    /// The options that the job was submitted with, or the defaults if they are unknown. Those
     /// that only concern the submission are omitted: the delay, the inputs, `key_until`, `replace`
     /// and `max_waiting`.
     pub options: TaskOptions,
 }
 
 /// A decoded dead letter and the stat of its znode.
-pub(crate) struct DeadTask {
-    pub(crate) task: TaskId,
+pub(crate) struct DeadJob {
+    pub(crate) job: JobId,
     pub(crate) head: DeadHead,
     pub(crate) payload: Bytes,
     pub(crate) stat: Stat,
 }
 
-impl DeadTask {
-    pub(crate) fn decode(task: TaskId, data: Bytes, stat: Stat) -> DeadTask {
+impl DeadJob {
+    pub(crate) fn decode(job: JobId, data: Bytes, stat: Stat) -> DeadJob {
         let (head, payload) = match decode::<DeadHead>(&data) {
             Ok(record) => record,
             // The znode was not written by the task queue.
@@ -83,69 +83,68 @@ impl DeadTask {
                 (DeadHead { reason, cause, ended_ms: stat.ctime, ..DeadHead::default() }, data)
             }
         };
-        DeadTask { task, head, payload, stat }
+        DeadJob { job, head, payload, stat }
     }
 
-    /// Returns `true` if a client has cancelled this task itself, rather than one of its inputs.
+    /// Returns `true` if a client has cancelled this job itself, rather than one of its inputs.
     pub(crate) fn is_cancelled(&self) -> bool {
         self.head.cause == Cause::Cancelled && self.head.failed_input.is_none()
     }
 
     /// Returns the cancelled attempt whose handler may still be running.
     pub(crate) fn cancelled_run(&self) -> Option<CancelledRun> {
-        CancelledRun::of(&self.task, &self.head, self.stat.ctime)
+        CancelledRun::of(&self.job, &self.head, self.stat.ctime)
     }
 
-    /// Returns the task whose output the handler has returned. Returns `None` if that output was
+    /// Returns the job whose output the handler has returned. Returns `None` if that output was
     /// itself the fault, because it had been deleted or would have closed a cycle.
     pub(crate) fn returned_output(&self) -> Option<CompactId> {
         let is_own_fault = self.head.failed_input.is_none() && !self.is_cancelled();
-        self.head.task.as_ref()?.options.links.forward().filter(|_| !is_own_fault)
+        self.head.job.as_ref()?.options.links.forward().filter(|_| !is_own_fault)
     }
 
-    /// Returns the tasks whose outcomes this task needs after a retry, in ascending order.
+    /// Returns the jobs whose outcomes this job needs after a retry, in ascending order.
     pub(crate) fn needed_results(&self) -> Vec<CompactId> {
-        match (self.returned_output(), &self.head.task) {
+        match (self.returned_output(), &self.head.job) {
             (Some(output), _) => vec![output],
-            (None, Some(task)) => task.options.links.outputs(),
+            (None, Some(job)) => job.options.links.outputs(),
             (None, None) => Vec::new(),
         }
     }
 
-    /// Returns `true` if the task continues after a retry although `input` has failed.
+    /// Returns `true` if the job continues after a retry although `input` has failed.
     pub(crate) fn accepts_failure_of(&self, input: CompactId) -> bool {
-        let outcomes =
-            self.head.task.as_ref().map_or(&[][..], |task| task.options.links.outcomes());
+        let outcomes = self.head.job.as_ref().map_or(&[][..], |job| job.options.links.outcomes());
         self.returned_output().is_none() && outcomes.binary_search(&input).is_ok()
     }
 
-    /// Returns the tasks that must finish before this task can, in ascending order.
+    /// Returns the jobs that must finish before this job can, in ascending order.
     pub(crate) fn needed_inputs(&self) -> Vec<CompactId> {
-        match &self.head.task {
-            Some(task) if task.scheduling.assignments == 0 => task.awaited(),
+        match &self.head.job {
+            Some(job) if job.scheduling.assignments == 0 => job.awaited(),
             _ => self.needed_results(),
         }
     }
 
-    /// Returns the version at which the task's next dead letter starts.
+    /// Returns the version at which the job's next dead letter starts.
     pub(crate) fn next_version(&self) -> u8 {
         (self.stat.version.wrapping_add(1) & (LETTER_VERSIONS - 1)) as u8
     }
 
-    /// Returns the header for a replay of this task. The header records why the original task
+    /// Returns the header for a replay of this job. The header records why the original job
     /// failed.
-    pub(crate) fn replay_head(&self, submitted_ms: i64) -> TaskHead {
+    pub(crate) fn replay_head(&self, submitted_ms: i64) -> JobHead {
         let DeadHead { cause, reason, trace, error_type, .. } = self.head.clone();
         let last = LastFailure { cause, reason, trace };
-        // If the original was not a task record, its deadlines are unknown, so set none.
-        let task = self.head.task.as_deref().cloned().unwrap_or_else(TaskHead::without_deadlines);
-        let TaskHead { mut options, scheduling, unknown, .. } = task.unmarked();
+        // If the original was not a job record, its deadlines are unknown, so set none.
+        let job = self.head.job.as_deref().cloned().unwrap_or_else(JobHead::without_deadlines);
+        let JobHead { mut options, scheduling, unknown, .. } = job.unmarked();
         options.links = options.links.with_forward(None);
         let cancelled_run = self.cancelled_run();
         let delay_ms = cancelled_run.map_or(0, |run| run.report_delay_ms(submitted_ms));
         let not_before_ms =
             if delay_ms == 0 { 0 } else { submitted_ms.saturating_add_unsigned(delay_ms) };
-        TaskHead {
+        JobHead {
             attempt: 1,
             id: format!("replay-{:x}", self.stat.czxid),
             options,
@@ -165,12 +164,12 @@ impl DeadTask {
     }
 
     pub(crate) fn into_letter(self) -> DeadLetter {
-        let options = self.head.task.as_deref().map(TaskOptions::from_head).unwrap_or_default();
+        let options = self.head.job.as_deref().map(TaskOptions::from_head).unwrap_or_default();
         let error_type = self.head.error_type().to_owned();
-        let DeadTask { task, head, payload, .. } = self;
+        let DeadJob { job, head, payload, .. } = self;
         let DeadHead { attempt, worker, cause, reason, trace, ended_ms, .. } = head;
         DeadLetter {
-            task,
+            job,
             attempt,
             worker,
             cause,
@@ -196,21 +195,21 @@ impl FromStr for Cause {
     }
 }
 
-/// Returns the tasks that have a dead letter, in ascending order of task number.
-pub(crate) async fn list_dead(client: &Client, layout: &Layout) -> Result<Vec<TaskId>, Error> {
+/// Returns the jobs that have a dead letter, in ascending order of job number.
+pub(crate) async fn list_dead(client: &Client, layout: &Layout) -> Result<Vec<JobId>, Error> {
     Listing::ascending(layout.dead(), FULL_PAGE).collect(client).await
 }
 
-/// Reads the dead letters of `tasks` in order, and skips those that are missing or unreadable.
+/// Reads the dead letters of `jobs` in order, and skips those that are missing or unreadable.
 pub(crate) fn read_letters<'a>(
     client: &'a Client,
     layout: &'a Layout,
-    tasks: Vec<TaskId>,
+    jobs: Vec<JobId>,
 ) -> BoxStream<'a, Result<DeadLetter, Error>> {
-    let reads = stream::iter(tasks).map(move |task| read_dead(client, layout, task));
-    let letter = |read: Result<Option<DeadTask>, Error>| {
+    let reads = stream::iter(jobs).map(move |job| read_dead(client, layout, job));
+    let letter = |read: Result<Option<DeadJob>, Error>| {
         let found = none_if_unreadable(read).map(Option::flatten).transpose();
-        ready(found.map(|found| found.map(DeadTask::into_letter)))
+        ready(found.map(|found| found.map(DeadJob::into_letter)))
     };
     reads.buffered(MAX_IN_FLIGHT).filter_map(letter).boxed()
 }
@@ -218,33 +217,33 @@ pub(crate) fn read_letters<'a>(
 pub(crate) async fn read_dead(
     client: &Client,
     layout: &Layout,
-    task: TaskId,
-) -> Result<Option<DeadTask>, Error> {
-    let path = layout.dead_letter(&task);
+    job: JobId,
+) -> Result<Option<DeadJob>, Error> {
+    let path = layout.dead_letter(&job);
     let found = none_if_missing(retry_on_disconnect(client, || bulk::get(client, &path)).await)?;
-    Ok(found.map(|(data, stat)| DeadTask::decode(task, data, stat)))
+    Ok(found.map(|(data, stat)| DeadJob::decode(job, data, stat)))
 }
 
-/// Returns the dead letter of `task`, if it has one or will have one when its handler has ended.
+/// Returns the dead letter of `job`, if it has one or will have one when its handler has ended.
 pub(crate) async fn dead_letter(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
 ) -> Result<Option<DeadLetter>, Error> {
-    if let Some(letter) = read_dead(client, layout, task.clone()).await? {
+    if let Some(letter) = read_dead(client, layout, job.clone()).await? {
         return Ok(Some(letter.into_letter()));
     }
-    let found = retry_on_disconnect(client, || locate(client, layout, task)).await;
-    let letter = none_if_unreadable(found)?.flatten().and_then(|found| found.letter(task));
-    Ok(letter.map(DeadTask::into_letter))
+    let found = retry_on_disconnect(client, || locate(client, layout, job)).await;
+    let letter = none_if_unreadable(found)?.flatten().and_then(|found| found.letter(job));
+    Ok(letter.map(DeadJob::into_letter))
 }
 
 /// The contents of a dead letter that is about to be created.
 pub(crate) struct NewDeadLetter<'a> {
-    pub(crate) task: &'a TaskId,
-    pub(crate) head: &'a TaskHead,
+    pub(crate) job: &'a JobId,
+    pub(crate) head: &'a JobHead,
     pub(crate) payload: &'a [u8],
-    /// The ID of the worker that held the task. Empty if the task was not assigned.
+    /// The ID of the worker that held the job. Empty if the job was not assigned.
     pub(crate) worker: &'a str,
     pub(crate) cause: Cause,
     pub(crate) reason: &'a str,
@@ -258,7 +257,7 @@ pub(crate) struct NewDeadLetter<'a> {
 }
 
 impl NewDeadLetter<'_> {
-    /// Returns the operations that create the dead letter and delete the task's progress znode.
+    /// Returns the operations that create the dead letter and delete the job's progress znode.
     pub(crate) fn ops(&self, creator: &Creator, layout: &Layout) -> Vec<MultiOp> {
         self.ops_with_input(creator, layout, None)
     }
@@ -271,19 +270,19 @@ impl NewDeadLetter<'_> {
         failed_input: Option<CompactId>,
     ) -> Vec<MultiOp> {
         let dead = DeadHead { failed_input, ..self.head() };
-        let mut ops = dead.creation_ops(creator, layout, self.task, self.payload);
+        let mut ops = dead.creation_ops(creator, layout, self.job, self.payload);
         if self.head.scheduling.has_progress {
-            ops.push(delete_progress(layout, self.task));
+            ops.push(delete_progress(layout, self.job));
         }
         ops
     }
 
     pub(crate) fn head(&self) -> DeadHead {
-        let mut task = self.head.clone();
-        task.scheduling.has_progress = false;
-        task.scheduling.last_worker = String::new();
-        task.history.last_failure = None;
-        task.history.last_error_type = None;
+        let mut job = self.head.clone();
+        job.scheduling.has_progress = false;
+        job.scheduling.last_worker = String::new();
+        job.history.last_failure = None;
+        job.history.last_error_type = None;
         DeadHead {
             attempt: self.head.attempt,
             worker: self.worker.to_owned(),
@@ -294,49 +293,49 @@ impl NewDeadLetter<'_> {
             id: self.head.id.clone(),
             writer_id: self.by.clone(),
             ended_ms: self.now_ms,
-            task: Some(Box::new(task)),
+            job: Some(Box::new(job)),
             ..DeadHead::default()
         }
     }
 }
 
 impl DeadHead {
-    /// Returns the operations that create the dead letter of `task` with this header.
+    /// Returns the operations that create the dead letter of `job` with this header.
     pub(crate) fn creation_ops(
         &self,
         creator: &Creator,
         layout: &Layout,
-        task: &TaskId,
+        job: &JobId,
         payload: &[u8],
     ) -> Vec<MultiOp> {
-        let path = layout.dead_letter(task);
+        let path = layout.dead_letter(job);
         let record = encode(self, payload);
-        let version = self.task.as_ref().map_or(0, |task| task.history.letter_version.into());
+        let version = self.job.as_ref().map_or(0, |job| job.history.letter_version.into());
         creator.versioned_ops(path, record, version)
     }
 }
 
-/// Returns the most recent stack trace of the task's earlier attempts, or an empty string.
-pub(crate) fn last_trace(head: &TaskHead) -> &str {
+/// Returns the most recent stack trace of the job's earlier attempts, or an empty string.
+pub(crate) fn last_trace(head: &JobHead) -> &str {
     head.history.last_failure.as_ref().map_or("", |last| &last.trace)
 }
 
-pub(crate) fn delete_progress(layout: &Layout, task: &TaskId) -> MultiOp {
-    MultiOp::Delete { path: layout.progress_of(task), version: -1 }
+pub(crate) fn delete_progress(layout: &Layout, job: &JobId) -> MultiOp {
+    MultiOp::Delete { path: layout.progress_of(job), version: -1 }
 }
 
-/// Returns the operation that creates a dead letter for an invalid task record. The dead letter
+/// Returns the operation that creates a dead letter for an invalid job record. The dead letter
 /// keeps the original data unchanged.
 pub(crate) fn unreadable_letter_op(
     creator: &Creator,
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
     data: &Bytes,
     reason: String,
 ) -> MultiOp {
     let cause = Cause::Unreadable;
     let ended_ms = now(client);
     let head = DeadHead { reason, cause, ended_ms, ..DeadHead::default() };
-    creator.persistent_op(layout.dead_letter(task), encode(&head, data))
+    creator.persistent_op(layout.dead_letter(job), encode(&head, data))
 }

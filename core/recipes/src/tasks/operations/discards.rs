@@ -1,11 +1,11 @@
-//! Tells a deleted task that had succeeded from one that had not.
+//! Tells a deleted job that had succeeded from one that had not.
 //!
-//! A task with `after` needs no result, so it must work however soon retention deletes one. Almost
-//! all tasks succeed, and the queue therefore records the others. Before a client deletes a task
-//! that has no result, it adds the task's number to a list of ranges in the `dead` znode. A task
+//! A job with `after` needs no result, so it must work however soon retention deletes one. Almost
+//! all jobs succeed, and the queue therefore records the others. Before a client deletes a job
+//! that has no result, it adds the job's number to a list of ranges in the `dead` znode. A job
 //! that was issued, is absent and is not in that list has succeeded.
 //!
-//! A restore adds the numbers that it skips, because it may have discarded their tasks.
+//! A restore adds the numbers that it skips, because it may have discarded their jobs.
 //!
 //! The list may include too much, in which case a dependent is refused or fails, but no work is
 //! repeated.
@@ -27,7 +27,7 @@ use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::submission::{Numbering, is_issued};
-use crate::tasks::record::{TaskId, is_default};
+use crate::tasks::record::{JobId, is_default};
 
 /// The number of ranges beyond which the oldest ones are joined.
 const MAX_RANGES: usize = 128;
@@ -35,20 +35,20 @@ const MAX_RANGES: usize = 128;
 /// The data of the `dead` znode.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 struct Discards {
-    /// The first and the last task number of each range, in ascending order.
+    /// The first and the last job number of each range, in ascending order.
     discarded: Vec<[u64; 2]>,
-    /// The number up to which ranges have been joined, so that they include tasks that succeeded.
+    /// The number up to which ranges have been joined, so that they include jobs that succeeded.
     #[serde(default, skip_serializing_if = "is_default")]
     joined_until: u64,
 }
 
-/// The outcome of an absent task, according to the list.
+/// The outcome of an absent job, according to the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Ending {
     Succeeded,
-    /// The task was deleted without a result, or never existed.
+    /// The job was deleted without a result, or never existed.
     Discarded,
-    /// The list has lost the distinction for a task of this age.
+    /// The list has lost the distinction for a job of this age.
     Unknown,
 }
 
@@ -97,39 +97,35 @@ pub fn discard_skipped(parents: &[Stat; 4], skipped: Range<u64>, data: &[u8]) ->
         [] => Discards::default(),
         data => decode(&Bytes::copy_from_slice(data)).ok()?.0,
     };
-    let [tasks, assign, results, dead] = parents;
-    let numbering = Numbering::of(tasks, [assign, results, dead]);
+    let [jobs, assign, results, dead] = parents;
+    let numbering = Numbering::of(jobs, [assign, results, dead]);
     let range = [skipped.clone().next()?, skipped.end - 1].map(|value| numbering.number_at(value));
     Some(encode(&stored.with_ranges([range]), b""))
 }
 
-/// Returns how `task` has ended, which the caller has found to be absent.
-pub(crate) async fn ending(
-    client: &Client,
-    layout: &Layout,
-    task: &TaskId,
-) -> Result<Ending, Error> {
+/// Returns how `job` has ended, which the caller has found to be absent.
+pub(crate) async fn ending(client: &Client, layout: &Layout, job: &JobId) -> Result<Ending, Error> {
     let found = Discards::read(client, layout).await?;
-    let number = task.sequence();
+    let number = job.sequence();
     Ok(match found.filter(|_| !is_planted(client, Failpoint::AfterNeedsResult)) {
         Some((list, _)) if list.contains(number) && number < list.joined_until => Ending::Unknown,
-        Some((list, _)) if !list.contains(number) && is_issued(client, layout, task).await? => {
+        Some((list, _)) if !list.contains(number) && is_issued(client, layout, job).await? => {
             Ending::Succeeded
         }
         _ => Ending::Discarded,
     })
 }
 
-/// Returns `true` if `task`, which the caller has found to be absent, is known to have succeeded.
+/// Returns `true` if `job`, which the caller has found to be absent, is known to have succeeded.
 pub(crate) async fn has_succeeded(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
 ) -> Result<bool, Error> {
-    Ok(ending(client, layout, task).await? == Ending::Succeeded)
+    Ok(ending(client, layout, job).await? == Ending::Succeeded)
 }
 
-/// Adds tasks to the list of one queue. Concurrent calls share a write.
+/// Adds jobs to the list of one queue. Concurrent calls share a write.
 #[derive(Debug, Default)]
 pub(crate) struct DiscardLog {
     pending: Mutex<Pending>,
@@ -150,17 +146,17 @@ impl DiscardLog {
         lock(&self.pending)
     }
 
-    /// Records that `tasks` are about to be deleted without a result, and retries after a
+    /// Records that `jobs` are about to be deleted without a result, and retries after a
     /// disconnect. A rejection is only logged, because a full queue must allow deletions.
     pub(crate) async fn record(
         self: &Arc<Self>,
         client: &Client,
         layout: &Layout,
-        tasks: &[TaskId],
+        jobs: &[JobId],
     ) -> Result<(), Error> {
         let position = {
             let mut pending = self.pending();
-            pending.numbers.extend(tasks.iter().map(TaskId::sequence));
+            pending.numbers.extend(jobs.iter().map(JobId::sequence));
             pending.written + pending.numbers.len()
         };
         driven(client, self.clone().write_until(client.clone(), layout.clone(), position)).await

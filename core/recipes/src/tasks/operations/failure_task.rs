@@ -1,4 +1,4 @@
-//! The task that `on_failure` submits, in the multi that creates the dead letter.
+//! The job that `on_failure` submits, in the multi that creates the dead letter.
 
 use std::mem::take;
 
@@ -14,40 +14,40 @@ use crate::base::session::unique_id;
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::operations::submission::Enclosed;
-use crate::tasks::record::{DeadHead, TaskHead, TaskId};
+use crate::tasks::record::{DeadHead, JobHead, JobId};
 
-/// The number of times that the task's key may change before the settlement reports the conflict.
+/// The number of times that the job's key may change before the settlement reports the conflict.
 const MAX_CONFLICTS: u32 = 64;
 
-/// The `on_failure` task of a task that has failed.
-pub(crate) struct FailureTask {
-    pub(crate) head: TaskHead,
+/// The `on_failure` job of a job that has failed.
+pub(crate) struct FailureJob {
+    pub(crate) head: JobHead,
     pub(crate) payload: Bytes,
     pub(crate) policy: KeyPolicy,
 }
 
-impl FailureTask {
-    /// Returns the `on_failure` task of `task`, if it has one.
-    pub(crate) fn of(task: &TaskId, letter: &DeadHead) -> Option<FailureTask> {
+impl FailureJob {
+    /// Returns the `on_failure` job of `job`, if it has one.
+    pub(crate) fn of(job: &JobId, letter: &DeadHead) -> Option<FailureJob> {
         let failed =
-            letter.task.as_ref().filter(|head| !head.options.links.on_failure().is_empty())?;
+            letter.job.as_ref().filter(|head| !head.options.links.on_failure().is_empty())?;
         let (mut head, policy) = failed
             .options
             .failure_head(letter.ended_ms)
-            .inspect_err(|error| warn_skipped(task, error))
+            .inspect_err(|error| warn_skipped(job, error))
             .ok()?;
         head.options.failure_type = Some(letter.error_type().to_owned());
-        let failure = describe_failure(task, letter);
-        Some(FailureTask { head, payload: json!({ "args": [failure] }).to_string().into(), policy })
+        let failure = describe_failure(job, letter);
+        Some(FailureJob { head, payload: json!({ "args": [failure] }).to_string().into(), policy })
     }
 }
 
 /// Runs the multi `ops`, which creates `letter`, together with the submission of the `on_failure`
-/// task of `task`. `commit` sends a multi.
-pub(crate) async fn commit_with_failure_task<Reply>(
+/// job of `job`. `commit` sends a multi.
+pub(crate) async fn commit_with_failure_job<Reply>(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
     letter: &DeadHead,
     ops: Vec<MultiOp>,
     commit: impl Fn(Vec<MultiOp>) -> Reply,
@@ -55,9 +55,9 @@ pub(crate) async fn commit_with_failure_task<Reply>(
 where
     Reply: Future<Output = Result<Vec<MultiResult>, Error>>,
 {
-    let is_skipped = is_planted(client, Failpoint::SkipFailureTask);
-    let found = FailureTask::of(task, letter).filter(|_| !is_skipped);
-    let Some(FailureTask { mut head, payload, policy }) = found else { return commit(ops).await };
+    let is_skipped = is_planted(client, Failpoint::SkipFailureJob);
+    let found = FailureJob::of(job, letter).filter(|_| !is_skipped);
+    let Some(FailureJob { mut head, payload, policy }) = found else { return commit(ops).await };
     head.id = unique_id(client);
 
     let mut backoff = Backoff::new();
@@ -66,9 +66,9 @@ where
         let mut all = ops.clone();
         let planned = Enclosed::plan(client, layout, &head, &payload, policy, guards_key, &mut all);
         let enclosed = match planned.await {
-            // The queue has run out of task numbers, which must not keep the task from ending.
+            // The queue has run out of job numbers, which must not keep the job from ending.
             Err(error) if error.kind() == ErrorKind::InvalidArgument => {
-                warn_skipped(task, &error);
+                warn_skipped(job, &error);
                 return commit(ops).await;
             }
             planned => planned?,
@@ -81,12 +81,12 @@ where
             Err(error) => error,
         };
 
-        // Only a conflict of the `on_failure` task is handled here. One at a path of `ops` is left
+        // Only a conflict of the `on_failure` job is handled here. One at a path of `ops` is left
         // to the caller, which has to read its znodes again.
         let is_own = error.path().is_some_and(|path| ops.iter().all(|op| op.path() != path));
         match error.kind() {
             _ if !is_own || head.options.key.is_empty() => return Err(error),
-            // Another task has failed at the same time, or the key's task has moved.
+            // Another job has failed at the same time, or the key's job has moved.
             Protocol(NoNode | NodeExists | BadVersion) if backoff.attempts() < MAX_CONFLICTS => {
                 backoff.wait().await;
             }
@@ -96,18 +96,18 @@ where
     }
 }
 
-fn warn_skipped(task: &TaskId, error: &Error) {
-    tracing::warn!(%error, %task, "cannot submit the on_failure task; skipping it");
+fn warn_skipped(job: &JobId, error: &Error) {
+    tracing::warn!(%error, task = %job, "cannot submit the on_failure task; skipping it");
 }
 
-/// Returns the description of a failure that other tasks receive.
-pub(crate) fn describe_failure(task: &TaskId, letter: &DeadHead) -> Value {
-    let failed = letter.task.as_deref();
-    // A task that was never assigned has used no attempt.
+/// Returns the description of a failure that other jobs receive.
+pub(crate) fn describe_failure(job: &JobId, letter: &DeadHead) -> Value {
+    let failed = letter.job.as_deref();
+    // A job that was never assigned has used no attempt.
     let was_assigned = failed.is_none_or(|head| head.scheduling.assignments > 0);
     json!({
-        "id": task.as_str(),
-        "name": failed.map_or("", |head| head.options.needs.function()),
+        "id": job.as_str(),
+        "name": failed.map_or("", |head| head.options.needs.task()),
         "cause": letter.cause,
         "reason": letter.reason,
         "attempts": if was_assigned { letter.attempt } else { 0 },
@@ -130,8 +130,7 @@ mod tests {
             "attempts":2,"cause":"failed","error_type":"OSError","id":"t-0000000007",
             "name":"resize","reason":"OSError: no route"
         }]}"#;
-        let task =
-            FailureTask::of(&TaskId::from_sequence(7), &read(letter)).expect("a linked task");
-        assert_eq!(serde_json::from_slice::<Value>(&task.payload).ok(), Some(read(payload)));
+        let job = FailureJob::of(&JobId::from_sequence(7), &read(letter)).expect("a linked task");
+        assert_eq!(serde_json::from_slice::<Value>(&job.payload).ok(), Some(read(payload)));
     }
 }

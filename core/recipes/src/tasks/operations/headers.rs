@@ -8,7 +8,7 @@ use pinfold_client::{Client, Error, Stat};
 use crate::base::bulk::{self, HeadReader};
 use crate::base::retry::retry_on_disconnect;
 use crate::tasks::layout::{Layout, RecordKind};
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// The size above which a record is not read whole, in bytes.
 const MAX_WHOLE_RECORD: i32 = 4_096;
@@ -22,24 +22,24 @@ pub(crate) async fn has_pages(client: &Client, layout: &Layout) -> bool {
     !matches!(retry_on_disconnect(client, read).await, Ok(None))
 }
 
-/// Reads the records of tasks whose stats are known. The data of each may end after its header.
+/// Reads the records of jobs whose stats are known. The data of each may end after its header.
 pub(crate) async fn read_headers(
     client: &Client,
     layout: &Layout,
     kind: RecordKind,
-    records: &[(TaskId, Stat)],
+    records: &[(JobId, Stat)],
 ) -> Vec<Result<(Bytes, Stat), Error>> {
     let is_large = |stat: &Stat| stat.data_length > MAX_WHOLE_RECORD;
     let uses_pages =
         records.iter().any(|(_, stat)| is_large(stat)) && has_pages(client, layout).await;
     let (reader, parent) = (&HeadReader::default(), &kind.parent_path(layout));
     let mut reads = Vec::with_capacity(records.len());
-    for (task, stat) in records {
+    for (job, stat) in records {
         reads.push(async move {
             if uses_pages && is_large(stat) {
-                reader.read(client, parent, &[task.as_str()]).await.remove(0)
+                reader.read(client, parent, &[job.as_str()]).await.remove(0)
             } else {
-                bulk::get_sized(client, &kind.path(layout, task), stat).await
+                bulk::get_sized(client, &kind.path(layout, job), stat).await
             }
         });
     }

@@ -1,4 +1,4 @@
-//! Reads the inputs of a task: when it is submitted, when it starts, and to report its status.
+//! Reads the inputs of a job: when it is submitted, when it starts, and to report its status.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -21,18 +21,18 @@ use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, classify, invalid_argument};
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
-use crate::tasks::operations::dead_letter::DeadTask;
+use crate::tasks::operations::dead_letter::DeadJob;
 use crate::tasks::operations::discards::has_succeeded;
 use crate::tasks::operations::failure_task::describe_failure;
 use crate::tasks::operations::locate::{Location, locate};
-use crate::tasks::operations::settlement::{Failure, HeldTask, Settlement};
+use crate::tasks::operations::settlement::{Failure, HeldJob, Settlement};
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::links::Placeholder;
 use crate::tasks::record::pointers::PLACEHOLDER;
-use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::record::{JobHead, JobId};
 
 /// The maximum size of a payload together with the results of its inputs, in bytes. It keeps one
-/// task from exhausting its worker's memory.
+/// job from exhausting its worker's memory.
 const MAX_RESOLVED_BYTES: usize = 256 << 20;
 
 /// The number of results that are read concurrently.
@@ -52,7 +52,7 @@ pub(crate) fn missing_input(input: CompactId) -> String {
     format!("input {} does not exist or has expired", input.expand())
 }
 
-/// Records that the queue has a workflow, so that replays keep the IDs by which tasks know each
+/// Records that the queue has a workflow, so that replays keep the IDs by which jobs know each
 /// other. A rejection is ignored, because a workflow must continue in a full queue.
 pub(crate) async fn keep_ids(client: &Client, layout: &Layout) -> Result<(), Error> {
     let path = layout.keep_ids();
@@ -72,47 +72,47 @@ pub(crate) async fn keep_ids(client: &Client, layout: &Layout) -> Result<(), Err
     }
 }
 
-/// Returns `true` if the queue has a record of `task`.
-pub(crate) async fn exists(client: &Client, layout: &Layout, task: &TaskId) -> Result<bool, Error> {
-    let reads = [layout.task(task), layout.result(task)].map(|path| client.exists(&path));
+/// Returns `true` if the queue has a record of `job`.
+pub(crate) async fn exists(client: &Client, layout: &Layout, job: &JobId) -> Result<bool, Error> {
+    let reads = [layout.job(job), layout.result(job)].map(|path| client.exists(&path));
     let is_found = try_join_all(reads).await?.iter().any(Option::is_some);
-    Ok(is_found || locate(client, layout, task).await?.is_some_and(|found| !found.is_deleted(task)))
+    Ok(is_found || locate(client, layout, job).await?.is_some_and(|found| !found.is_deleted(job)))
 }
 
-/// A task with inputs that a handle has just created. The next step of a chain needs no
+/// A job with inputs that a handle has just created. The next step of a chain needs no
 /// [`check_inputs`], because its input exists and the queue already keeps IDs.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LatestStep {
-    task: CompactId,
+    job: CompactId,
     expires: Instant,
 }
 
 impl LatestStep {
-    /// Notes a task whose submission `took` this long. The note lasts for about half a round trip,
+    /// Notes a job whose submission `took` this long. The note lasts for about half a round trip,
     /// which is also the age of a read's reply.
-    pub(crate) fn new(task: &TaskId, took: Duration) -> Option<LatestStep> {
+    pub(crate) fn new(job: &JobId, took: Duration) -> Option<LatestStep> {
         let expires = Instant::now() + (took / 2).min(MAX_STEP_AGE);
-        Some(LatestStep { task: CompactId::of(task)?, expires })
+        Some(LatestStep { job: CompactId::of(job)?, expires })
     }
 
-    /// Returns `true` if this step is recent, and is the only input of all `tasks`.
-    pub(crate) fn precedes(self, tasks: &[(TaskHead, Bytes)]) -> bool {
+    /// Returns `true` if this step is recent, and is the only input of all `jobs`.
+    pub(crate) fn precedes(self, jobs: &[(JobHead, Bytes)]) -> bool {
         Instant::now() < self.expires
-            && tasks.iter().all(|(head, _)| head.options.links.inputs() == [self.task])
+            && jobs.iter().all(|(head, _)| head.options.links.inputs() == [self.job])
     }
 }
 
-/// Returns `INVALID_ARGUMENT` if an input of the new tasks is found to be missing.
+/// Returns `INVALID_ARGUMENT` if an input of the new jobs is found to be missing.
 ///
-/// An `after` input that has succeeded and been deleted is removed from the tasks, because the
+/// An `after` input that has succeeded and been deleted is removed from the jobs, because the
 /// queue may not remember its success for as long as they wait.
 pub(crate) fn check_inputs<'a>(
     client: &'a Client,
     layout: &'a Layout,
-    tasks: &'a mut [(TaskHead, Bytes)],
+    jobs: &'a mut [(JobHead, Bytes)],
 ) -> SyncBoxFuture<'a, Result<(), Error>> {
     Box::pin(async move {
-        if !tasks.iter().any(|(head, _)| head.options.links.has_dependencies()) {
+        if !jobs.iter().any(|(head, _)| head.options.links.has_dependencies()) {
             return Ok(());
         }
 
@@ -122,7 +122,7 @@ pub(crate) fn check_inputs<'a>(
             let mut expired = Vec::new();
             let check = async {
                 let marker = client.exists(&layout.keep_ids());
-                let missing = find_missing(&client, layout, tasks, &mut expired).await?;
+                let missing = find_missing(&client, layout, jobs, &mut expired).await?;
                 if missing.is_none() && marker.await?.is_none() {
                     keep_ids(&client, layout).await?;
                 }
@@ -135,13 +135,13 @@ pub(crate) fn check_inputs<'a>(
                 }
                 Ok(None) => {
                     if !expired.is_empty() {
-                        for (head, _) in tasks.iter_mut() {
+                        for (head, _) in jobs.iter_mut() {
                             head.options.links = head.options.links.without_after(&expired);
                         }
                     }
                     return Ok(());
                 }
-                // A client may have permission to submit tasks without permission to read the
+                // A client may have permission to submit jobs without permission to read the
                 // queue.
                 Err(error) if classify(&error) == ErrorClass::Rejected => return Ok(()),
                 Err(error) => backoff.retry_in_any_session(&mut client, error).await?,
@@ -155,11 +155,11 @@ pub(crate) fn check_inputs<'a>(
 async fn find_missing(
     client: &Client,
     layout: &Layout,
-    tasks: &[(TaskHead, Bytes)],
+    jobs: &[(JobHead, Bytes)],
     expired: &mut Vec<CompactId>,
 ) -> Result<Option<CompactId>, Error> {
     let mut inputs: Vec<_> =
-        tasks.iter().flat_map(|(head, _)| head.options.links.inputs()).collect();
+        jobs.iter().flat_map(|(head, _)| head.options.links.inputs()).collect();
     inputs.sort_unstable();
     inputs.dedup();
     if inputs.len() > 2 * CHECKED_AT_EACH_END {
@@ -167,14 +167,14 @@ async fn find_missing(
     }
 
     let outputs: FxHashSet<_> =
-        tasks.iter().flat_map(|(head, _)| head.options.links.outputs()).collect();
+        jobs.iter().flat_map(|(head, _)| head.options.links.outputs()).collect();
     let check = |input: &CompactId| {
-        let task = input.expand();
+        let job = input.expand();
         let needs_result = outputs.contains(input);
         async move {
-            let exists = exists(client, layout, &task).await?;
+            let exists = exists(client, layout, &job).await?;
             let is_expired =
-                !exists && !needs_result && has_succeeded(client, layout, &task).await?;
+                !exists && !needs_result && has_succeeded(client, layout, &job).await?;
             Ok::<_, Error>((exists, is_expired))
         }
     };
@@ -184,8 +184,7 @@ async fn find_missing(
         for (input, (exists, is_expired)) in inputs.iter().zip(try_join_all(checks).await?) {
             if is_expired {
                 expired.push(*input);
-            } else if !exists
-                && !is_only_needed_by_duplicates(client, layout, tasks, *input).await?
+            } else if !exists && !is_only_needed_by_duplicates(client, layout, jobs, *input).await?
             {
                 return Ok(Some(*input));
             }
@@ -194,15 +193,15 @@ async fn find_missing(
     Ok(None)
 }
 
-/// Returns `true` if all `tasks` that name `input` have an idempotence key that exists. Repeating a
-/// submission must return its task, even after the inputs have expired.
+/// Returns `true` if all `jobs` that name `input` have an idempotence key that exists. Repeating a
+/// submission must return its job, even after the inputs have expired.
 async fn is_only_needed_by_duplicates(
     client: &Client,
     layout: &Layout,
-    tasks: &[(TaskHead, Bytes)],
+    jobs: &[(JobHead, Bytes)],
     input: CompactId,
 ) -> Result<bool, Error> {
-    for (head, _) in tasks {
+    for (head, _) in jobs {
         if head.options.links.inputs().contains(&input)
             && (head.options.key.is_empty()
                 || client.exists(&layout.key(&head.options.key)).await?.is_none())
@@ -213,11 +212,11 @@ async fn is_only_needed_by_duplicates(
     Ok(true)
 }
 
-/// The reason why a task gets no payload for its handler.
+/// The reason why a job gets no payload for its handler.
 pub(crate) enum Unresolved {
     /// The attempt must end in this way, without calling the handler.
     Ended(Box<Settlement>),
-    /// The session has ended, so the worker has lost the task.
+    /// The session has ended, so the worker has lost the job.
     Interrupted(Error),
 }
 
@@ -259,18 +258,18 @@ pub(crate) fn insert_results(
     Ok(resolved.into())
 }
 
-impl HeldTask {
+impl HeldJob {
     pub(crate) fn has_placeholders(&self) -> bool {
         !self.head.options.links.placeholders().is_empty()
     }
 
-    /// Returns `true` if [`HeldTask::resolve_payload`] must precede the handler.
+    /// Returns `true` if [`HeldJob::resolve_payload`] must precede the handler.
     pub(crate) fn needs_resolution(&self) -> bool {
         self.has_placeholders() || self.head.may_be_replaced()
     }
 
     /// Returns the payload with each placeholder replaced by the result of its input, unless a
-    /// later task has replaced this one. The call reads the results that are not `known`, and
+    /// later job has replaced this one. The call reads the results that are not `known`, and
     /// retries after a disconnect.
     pub(crate) async fn resolve_payload(
         &self,
@@ -365,13 +364,13 @@ pub(crate) fn outcome_at(input: CompactId, found: Option<&Location>) -> Result<B
     match found {
         Some(Location::Done(record, _)) => Ok(json_result(input, record)?),
         Some(Location::Dead(data, stat)) => {
-            let letter = DeadTask::decode(input.expand(), data.clone(), *stat);
-            let failure = describe_failure(&letter.task, &letter.head);
+            let letter = DeadJob::decode(input.expand(), data.clone(), *stat);
+            let failure = describe_failure(&letter.job, &letter.head);
             Ok(json!({ "$pinfold.type": "pinfold.JobFailure", "value": failure })
                 .to_string()
                 .into())
         }
-        // The input has been retried since the task was assigned, so the task waits for it again.
+        // The input has been retried since the job was assigned, so the job waits for it again.
         Some(_) => Err(Unresolved::Ended(Box::new(Settlement::Returned))),
         None => Err(Failure::fatal(missing_input(input)).into()),
     }

@@ -8,8 +8,8 @@ use std::fmt::Display;
 use pinfold_client::Error;
 
 use crate::tasks::model::return_reason::ReturnReason;
-use crate::tasks::operations::settlement::{HeldTask, Settlement};
-use crate::tasks::record::{Cause, TaskHead, TaskId};
+use crate::tasks::operations::settlement::{HeldJob, Settlement};
+use crate::tasks::record::{Cause, JobHead, JobId};
 
 /// The target of the records. The bindings exclude it, because an application that logs at the
 /// debug level would otherwise pay for several records for each job.
@@ -17,10 +17,10 @@ pub const JOB_LOG: &str = "pinfold_recipes::jobs";
 
 /// Logs one step of a job. The fields are only evaluated if the target is enabled.
 macro_rules! step {
-    ($task:expr, $worker:expr, $reason:expr, $($rest:tt)+) => {
+    ($job:expr, $worker:expr, $reason:expr, $($rest:tt)+) => {
         tracing::debug!(
             target: JOB_LOG,
-            job_id = %$task,
+            job_id = %$job,
             worker = %$worker,
             reason = $reason.to_string(),
             $($rest)+
@@ -29,45 +29,45 @@ macro_rules! step {
 }
 
 /// Logs that the master is sending an assignment.
-pub(crate) fn assigning(task: &TaskId, worker: &str, head: &TaskHead, reason: impl Display) {
-    step!(task, worker, reason, attempt = head.attempt, "assigning a job");
+pub(crate) fn assigning(job: &JobId, worker: &str, head: &JobHead, reason: impl Display) {
+    step!(job, worker, reason, attempt = head.attempt, "assigning a job");
 }
 
 /// Logs that the server has not applied an assignment, or that its reply was lost.
-pub(crate) fn not_assigned(task: &TaskId, worker: &str, error: &Error) {
-    step!(task, worker, error, "cannot confirm an assignment");
+pub(crate) fn not_assigned(job: &JobId, worker: &str, error: &Error) {
+    step!(job, worker, error, "cannot confirm an assignment");
 }
 
 /// Logs that a worker has read one of its assignments.
-pub(crate) fn received(HeldTask { task, worker, head, .. }: &HeldTask) {
+pub(crate) fn received(HeldJob { job, worker, head, .. }: &HeldJob) {
     let reason = if head.is_ordinary() {
         "an ordinary assignment, which runs at once"
     } else {
         "an offer, which runs once its start is recorded"
     };
-    step!(task, worker, reason, attempt = head.attempt, "received a job");
+    step!(job, worker, reason, attempt = head.attempt, "received a job");
 }
 
 /// Logs that a job has reached its handler.
-pub(crate) fn started(task: &TaskId, worker: &str, reason: &str) {
-    step!(task, worker, reason, "started a job");
+pub(crate) fn started(job: &JobId, worker: &str, reason: &str) {
+    step!(job, worker, reason, "started a job");
 }
 
 /// Logs that a worker has learned of the end of a running job's assignment.
-pub(crate) fn revoked(task: &TaskId, worker: &str, cause: Cause) {
-    step!(task, worker, cause.as_str(), "lost a job");
+pub(crate) fn revoked(job: &JobId, worker: &str, cause: Cause) {
+    step!(job, worker, cause.as_str(), "lost a job");
 }
 
 /// Logs that a job has been taken from a worker.
-pub(crate) fn reclaimed(task: &TaskId, worker: &str, reason: &str, uses_attempt: bool) {
-    step!(task, worker, reason, uses_attempt, "reclaimed a job");
+pub(crate) fn reclaimed(job: &JobId, worker: &str, reason: &str, uses_attempt: bool) {
+    step!(job, worker, reason, uses_attempt, "reclaimed a job");
 }
 
 /// Logs a settlement that the server has applied, or that has failed with `error`.
-pub(crate) fn settled(held_task: &HeldTask, settlement: &Settlement, error: Option<&Error>) {
-    let HeldTask { task, worker, head, return_reason, .. } = held_task;
+pub(crate) fn settled(held_job: &HeldJob, settlement: &Settlement, error: Option<&Error>) {
+    let HeldJob { job, worker, head, return_reason, .. } = held_job;
     if let Some(error) = error {
-        return step!(task, worker, error, "cannot confirm the end of an assignment");
+        return step!(job, worker, error, "cannot confirm the end of an assignment");
     }
 
     let (message, reason) = match (settlement, *return_reason) {
@@ -87,5 +87,5 @@ pub(crate) fn settled(held_task: &HeldTask, settlement: &Settlement, error: Opti
             ("returned a job", "the application gave it back")
         }
     };
-    step!(task, worker, reason, attempt = head.attempt, "{message}");
+    step!(job, worker, reason, attempt = head.attempt, "{message}");
 }

@@ -1,6 +1,6 @@
-//! Finds the current location of a task, and the reason why an assignment was revoked.
+//! Finds the current location of a job, and the reason why an assignment was revoked.
 //!
-//! The search visits the locations in the order in which tasks move through them. A task only moves
+//! The search visits the locations in the order in which jobs move through them. A job only moves
 //! backwards by entering `tasks`, so a search that a watch on that znode does not contradict cannot
 //! have missed it.
 
@@ -14,12 +14,12 @@ use crate::base::bulk::{self, window};
 use crate::base::payload::decode;
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
-use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::task::{FoundJob, Place};
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId};
+use crate::tasks::record::{Cause, DeadHead, JobHead, JobId};
 
-/// The first pass of [`locate`] that can prove a task to be absent, and can catch one that moves
-/// quickly. It sets a watch and does not pace its reads. The earlier passes usually find the task.
+/// The first pass of [`locate`] that can prove a job to be absent, and can catch one that moves
+/// quickly. It sets a watch and does not pace its reads. The earlier passes usually find the job.
 const FIRST_EXACT_PASS: u32 = 2;
 
 /// The number of requests that the first pass of [`locate`] has in flight, including its `sync`.
@@ -42,7 +42,7 @@ enum Reading {
     Exact,
 }
 
-/// The location of a task, with the data and stat of its znode.
+/// The location of a job, with the data and stat of its znode.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Location {
     Waiting(Bytes, Stat),
@@ -52,12 +52,12 @@ pub(crate) enum Location {
 }
 
 impl Location {
-    pub(crate) fn new((place, worker): (TaskState, String), data: Bytes, stat: Stat) -> Location {
+    pub(crate) fn new((place, worker): (Place, String), data: Bytes, stat: Stat) -> Location {
         match place {
-            TaskState::Waiting => Location::Waiting(data, stat),
-            TaskState::Assigned => Location::Assigned { worker, data, stat },
-            TaskState::Done => Location::Done(data, stat),
-            TaskState::Dead => Location::Dead(data, stat),
+            Place::Waiting => Location::Waiting(data, stat),
+            Place::Assigned => Location::Assigned { worker, data, stat },
+            Place::Done => Location::Done(data, stat),
+            Place::Dead => Location::Dead(data, stat),
         }
     }
 
@@ -77,24 +77,24 @@ impl Location {
         (data, stat)
     }
 
-    pub(crate) fn path(&self, layout: &Layout, task: &TaskId) -> String {
+    pub(crate) fn path(&self, layout: &Layout, job: &JobId) -> String {
         match self {
-            Location::Waiting(..) => layout.task(task),
-            Location::Assigned { worker, .. } => layout.assignment(worker, task),
-            Location::Done(..) => layout.result(task),
-            Location::Dead(..) => layout.dead_letter(task),
+            Location::Waiting(..) => layout.job(job),
+            Location::Assigned { worker, .. } => layout.assignment(worker, job),
+            Location::Done(..) => layout.result(job),
+            Location::Dead(..) => layout.dead_letter(job),
         }
     }
 
-    /// Decodes the record of the task `id`.
-    pub(crate) fn decode(self, id: TaskId) -> FoundTask {
+    /// Decodes the record of the job `id`.
+    pub(crate) fn decode(self, id: JobId) -> FoundJob {
         let (place, worker, data, stat) = match self {
-            Location::Waiting(data, stat) => (TaskState::Waiting, String::new(), data, stat),
-            Location::Assigned { worker, data, stat } => (TaskState::Assigned, worker, data, stat),
-            Location::Done(data, stat) => (TaskState::Done, String::new(), data, stat),
-            Location::Dead(data, stat) => (TaskState::Dead, String::new(), data, stat),
+            Location::Waiting(data, stat) => (Place::Waiting, String::new(), data, stat),
+            Location::Assigned { worker, data, stat } => (Place::Assigned, worker, data, stat),
+            Location::Done(data, stat) => (Place::Done, String::new(), data, stat),
+            Location::Dead(data, stat) => (Place::Dead, String::new(), data, stat),
         };
-        FoundTask::new(id, place, worker, data, stat)
+        FoundJob::new(id, place, worker, data, stat)
     }
 }
 
@@ -116,7 +116,7 @@ impl StartRecord {
     }
 }
 
-/// Returns the location of a task. Returns `None` if the task was never submitted, or if its result
+/// Returns the location of a job. Returns `None` if the job was never submitted, or if its result
 /// or dead letter has been deleted.
 ///
 /// The search observes all writes that other sessions completed before the call.
@@ -126,26 +126,26 @@ impl StartRecord {
 pub(crate) fn locate<'a>(
     client: &'a Client,
     layout: &'a Layout,
-    task: &'a TaskId,
+    job: &'a JobId,
 ) -> SyncBoxFuture<'a, Result<Option<Location>, Error>> {
-    search(client, layout, task, Reading::Paced)
+    search(client, layout, job, Reading::Paced)
 }
 
-/// Finds a task like [`locate`], but may leave its payload or its result out of the record.
+/// Finds a job like [`locate`], but may leave its payload or its result out of the record.
 pub(crate) async fn locate_header(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
 ) -> Result<Option<Location>, Error> {
     let has_pages = bulk::has_head_pages(client, layout.root()).await?;
-    search(client, layout, task, if has_pages { Reading::Header } else { Reading::Paced }).await
+    search(client, layout, job, if has_pages { Reading::Header } else { Reading::Paced }).await
 }
 
 /// Does the work of [`locate`]. `early` applies to the passes before [`FIRST_EXACT_PASS`].
 fn search<'a>(
     client: &'a Client,
     layout: &'a Layout,
-    task: &'a TaskId,
+    job: &'a JobId,
     early: Reading,
 ) -> SyncBoxFuture<'a, Result<Option<Location>, Error>> {
     Box::pin(async move {
@@ -157,24 +157,24 @@ fn search<'a>(
             let is_exact = pass >= FIRST_EXACT_PASS;
             let reading = if is_exact { Reading::Exact } else { early };
             if !is_exact && workers.len() > MAX_PROBED_SINGLY {
-                workers = possible_holders(client, layout, task, workers).await?;
+                workers = possible_holders(client, layout, job, workers).await?;
             }
 
-            let watched = is_exact.then(|| client.exists_watch(&layout.task(task)));
+            let watched = is_exact.then(|| client.exists_watch(&layout.job(job)));
             let is_first_paced = pass == 0 && reading == Reading::Paced;
             let has_room = client.options().in_flight_limit >= FIRST_PASS_REQUESTS;
             let waiting = if is_first_paced && has_room {
                 // This read needs no stat first, unless the session has other transfers. It is sent
                 // last, so a client with a lower `in_flight_limit` would always reject it.
-                Either::Left(bulk::get(client, &layout.task(task)).map(none_if_missing))
+                Either::Left(bulk::get(client, &layout.job(job)).map(none_if_missing))
             } else {
-                Either::Right(read_record(client, layout.task(task), reading))
+                Either::Right(read_record(client, layout.job(job), reading))
             };
             let parents = client.get_children(&layout.assign());
-            let later = find_after_waiting(client, layout, task, &workers, reading).await;
+            let later = find_after_waiting(client, layout, job, &workers, reading).await;
 
             if let Some(synced) = synced.take() {
-                // A missing root only means that the queue has no tasks.
+                // A missing root only means that the queue has no jobs.
                 none_if_missing(synced.await)?;
             }
             if let Some((data, stat)) = waiting.await? {
@@ -184,7 +184,7 @@ fn search<'a>(
                 return Ok(Some(found));
             }
 
-            // The task can move between the reads. It is only known to be missing if it has not
+            // The job can move between the reads. It is only known to be missing if it has not
             // returned to the queue during this pass, and the pass has covered every worker.
             let mut listed = none_if_missing(parents.await)?.unwrap_or_default().0;
             if let Some(watched) = watched
@@ -201,30 +201,30 @@ fn search<'a>(
     })
 }
 
-/// Returns those of `workers` that may have an assignment of `task`.
+/// Returns those of `workers` that may have an assignment of `job`.
 async fn possible_holders(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
     workers: Vec<String>,
 ) -> Result<Vec<String>, Error> {
-    let paths: Vec<_> = workers.iter().map(|worker| layout.assignment(worker, task)).collect();
+    let paths: Vec<_> = workers.iter().map(|worker| layout.assignment(worker, job)).collect();
     // A `multiRead` cannot ask for a stat, but a listing also shows whether a znode exists.
     let listed = workers.into_iter().zip(bulk::list_each(client, &paths).await?);
     let holders = listed.filter(|(_, list)| !list.as_ref().is_err_and(|error| error.is(NoNode)));
     Ok(holders.map(|(worker, _)| worker).collect())
 }
 
-/// Looks for a task among the assignments of `workers`, and then for its result or dead letter.
+/// Looks for a job among the assignments of `workers`, and then for its result or dead letter.
 async fn find_after_waiting(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
     workers: &[String],
     reading: Reading,
 ) -> Result<Option<Location>, Error> {
-    let mut paths: Vec<_> = workers.iter().map(|worker| layout.assignment(worker, task)).collect();
-    paths.extend([layout.result(task), layout.dead_letter(task)]);
+    let mut paths: Vec<_> = workers.iter().map(|worker| layout.assignment(worker, job)).collect();
+    paths.extend([layout.result(job), layout.dead_letter(job)]);
     let mut index = 0;
     for paths in paths.chunks(window(client, MAX_IN_FLIGHT).max(2)) {
         let reads = paths.iter().map(|path| read_record(client, path.clone(), reading));
@@ -264,25 +264,25 @@ fn read_record(
 /// The result of [`presence`].
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Presence {
-    /// The task has provably been deleted or never existed.
+    /// The job has provably been deleted or never existed.
     Gone,
     Dead(Stat),
-    /// The task is elsewhere, or the client may not read it.
+    /// The job is elsewhere, or the client may not read it.
     Other,
 }
 
-/// Looks for `task`. Unless the task is assigned, this does not read its data.
+/// Looks for `job`. Unless the job is assigned, this does not read its data.
 pub(crate) async fn presence(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
 ) -> Result<Presence, Error> {
-    let paths = [layout.task(task), layout.result(task), layout.dead_letter(task)];
+    let paths = [layout.job(job), layout.result(job), layout.dead_letter(job)];
     let look = async {
         Ok(match try_join_all(paths.map(|path| client.exists(&path))).await?[..] {
             [.., Some(stat)] => Presence::Dead(stat),
-            [None, None, None] => match locate(client, layout, task).await? {
-                Some(found) if !found.is_deleted(task) => Presence::Other,
+            [None, None, None] => match locate(client, layout, job).await? {
+                Some(found) if !found.is_deleted(job) => Presence::Other,
                 _ => Presence::Gone,
             },
             _ => Presence::Other,
@@ -292,18 +292,18 @@ pub(crate) async fn presence(
     look.await.or_else(unreadable)
 }
 
-/// Finds out why a task was revoked, and returns the cause and the reason.
+/// Finds out why a job was revoked, and returns the cause and the reason.
 ///
 /// This function starts its requests immediately, without waiting for the future to be polled. It
-/// looks for the reason in the task's dead letter and in its record in the queue. If neither has a
-/// reason, the task has already been reassigned, and we report `Vanished` as the cause.
+/// looks for the reason in the job's dead letter and in its record in the queue. If neither has a
+/// reason, the job has already been reassigned, and we report `Vanished` as the cause.
 pub(crate) fn revocation_reason(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
 ) -> impl Future<Output = (Cause, String)> + Send + use<> {
-    let dead = bulk::get(client, &layout.dead_letter(task));
-    let waiting = bulk::get(client, &layout.task(task));
+    let dead = bulk::get(client, &layout.dead_letter(job));
+    let waiting = bulk::get(client, &layout.job(job));
     async move {
         if let Ok((data, _)) = dead.await
             && let Ok((head, _)) = decode::<DeadHead>(&data)
@@ -311,7 +311,7 @@ pub(crate) fn revocation_reason(
             return (head.cause, head.reason);
         }
         if let Ok((data, _)) = waiting.await
-            && let Ok((head, _)) = decode::<TaskHead>(&data)
+            && let Ok((head, _)) = decode::<JobHead>(&data)
             && let Some(last) = head.history.last_failure
         {
             return (last.cause, last.reason);

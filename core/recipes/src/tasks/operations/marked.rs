@@ -1,8 +1,8 @@
-//! Cancelled tasks whose handlers have not ended yet.
+//! Cancelled jobs whose handlers have not ended yet.
 //!
 //! Only its worker, or the end of that worker's session, ends an assignment. A cancellation
 //! therefore [marks](crate::tasks::record::mark) the assignment, and the worker writes the outcome
-//! once the handler has returned. Until then, the task keeps its key, its limits and its schedule.
+//! once the handler has returned. Until then, the job keeps its key, its limits and its schedule.
 //! Readers already treat it as they will treat that outcome.
 
 use bytes::Bytes;
@@ -16,12 +16,12 @@ use crate::base::payload::{decode, encode};
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::clock::now;
-use crate::tasks::operations::dead_letter::{DeadTask, NewDeadLetter, last_trace};
-use crate::tasks::operations::failure_task::commit_with_failure_task;
+use crate::tasks::operations::dead_letter::{DeadJob, NewDeadLetter, last_trace};
+use crate::tasks::operations::failure_task::commit_with_failure_job;
 use crate::tasks::operations::locate::Location;
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::mark::{Mark, Sequel};
-use crate::tasks::record::{Cause, TaskHead, TaskId, worker_head};
+use crate::tasks::record::{Cause, JobHead, JobId, worker_head};
 
 /// Returns `true` if the assignment with this stat may be marked. Its worker must be alive and must
 /// handle marks. Otherwise, the caller deletes the assignment.
@@ -45,61 +45,61 @@ pub(crate) fn is_refusal(error: &Error) -> bool {
 
 /// An assignment with a mark.
 #[derive(Clone, Debug)]
-pub(crate) struct MarkedTask {
-    pub(crate) task: TaskId,
+pub(crate) struct MarkedJob {
+    pub(crate) job: JobId,
     pub(crate) worker: String,
     pub(crate) mark: Mark,
     /// The header without the mark.
-    pub(crate) head: TaskHead,
+    pub(crate) head: JobHead,
     pub(crate) payload: Bytes,
     pub(crate) stat: Stat,
 }
 
 impl Location {
-    /// Returns the task if it is assigned and has a mark.
-    pub(crate) fn marked(&self, task: &TaskId) -> Option<MarkedTask> {
+    /// Returns the job if it is assigned and has a mark.
+    pub(crate) fn marked(&self, job: &JobId) -> Option<MarkedJob> {
         let Location::Assigned { worker, data, stat } = self else { return None };
-        MarkedTask::decode(task, worker, data, stat)
+        MarkedJob::decode(job, worker, data, stat)
     }
 
-    /// Returns the dead letter that the task has, or will have once its handler has ended.
-    pub(crate) fn letter(&self, task: &TaskId) -> Option<DeadTask> {
+    /// Returns the dead letter that the job has, or will have once its handler has ended.
+    pub(crate) fn letter(&self, job: &JobId) -> Option<DeadJob> {
         match self {
-            Location::Dead(data, stat) => Some(DeadTask::decode(task.clone(), data.clone(), *stat)),
-            _ => self.marked(task)?.pending_letter(),
+            Location::Dead(data, stat) => Some(DeadJob::decode(job.clone(), data.clone(), *stat)),
+            _ => self.marked(job)?.pending_letter(),
         }
     }
 
-    /// Returns `true` if the task has been deleted, and only its handler has not ended yet.
-    pub(crate) fn is_deleted(&self, task: &TaskId) -> bool {
-        self.marked(task).is_some_and(|marked| marked.mark.sequel.is_deletion())
+    /// Returns `true` if the job has been deleted, and only its handler has not ended yet.
+    pub(crate) fn is_deleted(&self, job: &JobId) -> bool {
+        self.marked(job).is_some_and(|marked| marked.mark.sequel.is_deletion())
     }
 }
 
-impl MarkedTask {
+impl MarkedJob {
     /// Decodes an assignment. Returns `None` if it has no mark.
     pub(crate) fn decode(
-        task: &TaskId,
+        job: &JobId,
         worker: &str,
         data: &Bytes,
         stat: &Stat,
-    ) -> Option<MarkedTask> {
-        let (head, payload) = decode::<TaskHead>(data).ok()?;
+    ) -> Option<MarkedJob> {
+        let (head, payload) = decode::<JobHead>(data).ok()?;
         let mark = head.mark()?.clone();
-        Some(MarkedTask::new(task, worker, head, payload, stat, mark))
+        Some(MarkedJob::new(job, worker, head, payload, stat, mark))
     }
 
-    /// Returns an assignment with `mark`, which [`MarkedTask::write_ops`] then stores.
+    /// Returns an assignment with `mark`, which [`MarkedJob::write_ops`] then stores.
     pub(crate) fn new(
-        task: &TaskId,
+        job: &JobId,
         worker: &str,
-        head: TaskHead,
+        head: JobHead,
         payload: Bytes,
         stat: &Stat,
         mark: Mark,
-    ) -> MarkedTask {
-        MarkedTask {
-            task: task.clone(),
+    ) -> MarkedJob {
+        MarkedJob {
+            job: job.clone(),
             worker: worker.to_owned(),
             mark,
             head: head.unmarked(),
@@ -110,10 +110,10 @@ impl MarkedTask {
 
     /// Returns the operations that store the mark, unless the assignment has changed.
     ///
-    /// They leave an odd version. A later assignment of the task starts at an even one, so a write
+    /// They leave an odd version. A later assignment of the job starts at an even one, so a write
     /// that was meant for this assignment does not match it.
     pub(crate) fn write_ops(&self, layout: &Layout) -> Vec<MultiOp> {
-        let path = layout.assignment(&self.worker, &self.task);
+        let path = layout.assignment(&self.worker, &self.job);
         let version = self.stat.version;
         let record = encode(&self.head.clone().marked(self.mark.clone()), &self.payload);
         match version % 2 {
@@ -122,16 +122,16 @@ impl MarkedTask {
         }
     }
 
-    /// Returns the dead letter that the task has in the eyes of a caller, unless it has been
+    /// Returns the dead letter that the job has in the eyes of a caller, unless it has been
     /// retried or deleted since its cancellation.
-    pub(crate) fn pending_letter(&self) -> Option<DeadTask> {
+    pub(crate) fn pending_letter(&self) -> Option<DeadJob> {
         (self.mark.sequel == Sequel::Letter).then(|| self.letter(self.mark.at_ms))
     }
 
-    fn letter(&self, ended_ms: i64) -> DeadTask {
-        let MarkedTask { task, worker, mark, head, payload, stat } = self;
+    fn letter(&self, ended_ms: i64) -> DeadJob {
+        let MarkedJob { job, worker, mark, head, payload, stat } = self;
         let letter = NewDeadLetter {
-            task,
+            job,
             head,
             payload,
             worker,
@@ -143,13 +143,13 @@ impl MarkedTask {
             now_ms: ended_ms,
         };
         let stat = Stat { ctime: ended_ms, version: head.history.letter_version.into(), ..*stat };
-        DeadTask { task: task.clone(), head: letter.head(), payload: payload.clone(), stat }
+        DeadJob { job: job.clone(), head: letter.head(), payload: payload.clone(), stat }
     }
 
     /// Deletes the assignment and carries out the mark's sequel, in a multi that begins with
     /// `guard`. `has_stopped` is whether the handler is known to have ended.
     ///
-    /// Returns `false` if a znode has changed, in which case the caller reads the task again.
+    /// Returns `false` if a znode has changed, in which case the caller reads the job again.
     pub(crate) async fn end(
         &self,
         client: &Client,
@@ -157,25 +157,25 @@ impl MarkedTask {
         guard: &[MultiOp],
         has_stopped: bool,
     ) -> Result<bool, Error> {
-        let MarkedTask { task, worker, mark, head, payload, stat } = self;
+        let MarkedJob { job, worker, mark, head, payload, stat } = self;
         let mut letter = self.letter(now(client));
         letter.head.stopped = has_stopped;
 
         let mut ops = guard.to_vec();
         let mut key = None;
-        ops.push(MultiOp::delete(layout.assignment(worker, task), stat.version));
+        ops.push(MultiOp::delete(layout.assignment(worker, job), stat.version));
         match mark.sequel {
             Sequel::Letter => {
                 let creator = layout.creator(client).await?;
-                ops.extend(letter.head.creation_ops(&creator, layout, task, payload));
+                ops.extend(letter.head.creation_ops(&creator, layout, job, payload));
             }
             Sequel::Retry => {
                 let creator = layout.creator(client).await?;
                 let next = letter.retry_head(false, letter.head.ended_ms);
-                ops.extend(creator.task_ops(layout.task(task), &next, payload));
+                ops.extend(creator.job_ops(layout.job(job), &next, payload));
             }
             Sequel::Forget | Sequel::Purge => {
-                key = Key::guard_own(client, layout, &head.options.key, task, &head.id).await?;
+                key = Key::guard_own(client, layout, &head.options.key, job, &head.id).await?;
                 ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
             }
         }
@@ -183,7 +183,7 @@ impl MarkedTask {
         let commit = |ops| bulk::multi(client, ops);
         let committed = match mark.sequel {
             Sequel::Purge => commit(ops).await,
-            _ => commit_with_failure_task(client, layout, task, &letter.head, ops, commit).await,
+            _ => commit_with_failure_job(client, layout, job, &letter.head, ops, commit).await,
         };
         let Err(error) = committed else {
             if let Some(key) = key {
@@ -193,7 +193,7 @@ impl MarkedTask {
         };
 
         // The index counts from the deletion of the assignment. A failed guard has none, because
-        // reading the task again would not help.
+        // reading the job again would not help.
         match (error.op_index().and_then(|at| at.checked_sub(guard.len())), error.kind()) {
             // A parent znode may have been deleted manually.
             (Some(1..), Protocol(NoNode)) => layout.prepare(client).await.map(|()| false),

@@ -1,4 +1,4 @@
-//! Queue metrics: task counts, waiting times, processing times and storage use.
+//! Queue metrics: job counts, waiting times, processing times and storage use.
 
 use bytes::Bytes;
 use futures::future::join_all;
@@ -11,7 +11,7 @@ use crate::lock::election::LeaderElection;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::Listing;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{ResultHead, TaskId};
+use crate::tasks::record::{JobId, ResultHead};
 
 /// The maximum number of recent results from which latencies are computed.
 const SAMPLE_SIZE: u16 = 1_000;
@@ -22,18 +22,18 @@ const SAMPLE_BYTES: usize = 16 << 20;
 /// letters.
 const MAX_IN_FLIGHT: u16 = 64;
 
-/// The number of tasks in each state, the number of workers, and the leading master.
+/// The number of jobs in each state, the number of workers, and the leading master.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueCounts {
-    /// The number of tasks that are waiting for a worker.
+    /// The number of jobs that are waiting for a worker.
     pub waiting: u64,
-    /// The number of tasks that are assigned to workers.
+    /// The number of jobs that are assigned to workers.
     pub assigned: u64,
-    /// The number of tasks that have a stored result.
+    /// The number of jobs that have a stored result.
     pub done: u64,
     /// The number of dead letters.
     pub dead: u64,
-    /// The number of registered workers, including those that claim tasks without a master.
+    /// The number of registered workers, including those that claim jobs without a master.
     pub workers: u64,
     /// The ID of the leading master, or `None` if there is no master.
     pub master: Option<Bytes>,
@@ -45,28 +45,28 @@ fn children(stat: Option<Stat>) -> u64 {
 
 /// A snapshot of a queue's metrics.
 ///
-/// `due`, `delayed`, `blocked` and `running` divide the waiting and assigned tasks among the states
-/// of an App's jobs. They are estimated from a sample if more than 10,000 tasks or 16 MiB are
+/// `due`, `delayed`, `blocked` and `running` divide the waiting and assigned jobs among the states
+/// of an App's jobs. They are estimated from a sample if more than 10,000 jobs or 16 MiB are
 /// waiting.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct QueueMetrics {
-    /// The task and worker counts.
+    /// The job and worker counts.
     pub counts: QueueCounts,
-    /// The number of tasks that wait only for a worker, a limit or the end of a pause.
+    /// The number of jobs that wait only for a worker, a limit or the end of a pause.
     pub due: u64,
-    /// The number of tasks that wait for a time, including retries during their backoff.
+    /// The number of jobs that wait for a time, including retries during their backoff.
     pub delayed: u64,
-    /// The number of tasks that wait for other tasks.
+    /// The number of jobs that wait for other jobs.
     pub blocked: u64,
-    /// The number of tasks that a live worker has started.
+    /// The number of jobs that a live worker has started.
     pub running: u64,
     /// Whether the queue is paused.
     pub is_paused: bool,
-    /// The longest time for which a waiting task has been due, in milliseconds. `None` if no task
+    /// The longest time for which a waiting job has been due, in milliseconds. `None` if no job
     /// is due.
     pub oldest_waiting_ms: Option<u64>,
-    /// The time from a task's submission, or from the end of its last delay, to the start of its
+    /// The time from a job's submission, or from the end of its last delay, to the start of its
     /// successful attempt.
     pub waited: Latency,
     /// The time from the start of the successful attempt to its result.
@@ -78,12 +78,12 @@ pub struct QueueMetrics {
     pub dead_bytes: u64,
 }
 
-/// Latency statistics, computed from the most recent tasks that have a stored result.
+/// Latency statistics, computed from the most recent jobs that have a stored result.
 ///
-/// The sample contains up to 1,000 tasks, or fewer if the results are large.
+/// The sample contains up to 1,000 jobs, or fewer if the results are large.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Latency {
-    /// The number of tasks in the sample. If it is 0, the other fields carry no information.
+    /// The number of jobs in the sample. If it is 0, the other fields carry no information.
     pub count: u64,
     /// The mean latency, in milliseconds.
     pub mean_ms: u64,
@@ -119,17 +119,17 @@ fn span(from_ms: i64, to_ms: i64) -> u64 {
     u64::try_from(to_ms.saturating_sub(from_ms)).unwrap_or(0)
 }
 
-/// Returns up to `limit` of the tasks with the highest numbers under `parent`, and the total number
+/// Returns up to `limit` of the jobs with the highest numbers under `parent`, and the total number
 /// of its children.
-async fn newest(client: &Client, parent: String, limit: u16) -> Result<(Vec<TaskId>, u64), Error> {
+async fn newest(client: &Client, parent: String, limit: u16) -> Result<(Vec<JobId>, u64), Error> {
     let mut listing = Listing::descending(parent, limit);
-    let tasks = listing.next(client).await?.unwrap_or_default();
-    Ok((tasks.into_iter().map(CompactId::expand).collect(), children(Some(*listing.stat()))))
+    let jobs = listing.next(client).await?.unwrap_or_default();
+    Ok((jobs.into_iter().map(CompactId::expand).collect(), children(Some(*listing.stat()))))
 }
 
-/// Counts the tasks and workers from the stats of their parent znodes, without reading any task.
+/// Counts the jobs and workers from the stats of their parent znodes, without reading any job.
 pub(crate) async fn counts(client: &Client, layout: &Layout) -> Result<QueueCounts, Error> {
-    let waiting = client.exists(&layout.tasks());
+    let waiting = client.exists(&layout.jobs());
     let done = client.exists(&layout.results());
     let dead = client.exists(&layout.dead());
     let workers = client.exists(&layout.workers());
@@ -165,17 +165,17 @@ pub(crate) async fn sample_results(
     client: &Client,
     layout: &Layout,
 ) -> Result<ResultSample, Error> {
-    let (tasks, total) = newest(client, layout.results(), SAMPLE_SIZE).await?;
+    let (jobs, total) = newest(client, layout.results(), SAMPLE_SIZE).await?;
     let mut waited = Vec::new();
     let mut worked = Vec::new();
     let mut bytes = 0;
     let mut count = 0;
-    for batch in tasks.chunks(window(client, MAX_IN_FLIGHT.into())) {
+    for batch in jobs.chunks(window(client, MAX_IN_FLIGHT.into())) {
         if bytes > SAMPLE_BYTES {
             break;
         }
         let reads: Vec<_> =
-            batch.iter().map(|task| bulk::get(client, &layout.result(task))).collect();
+            batch.iter().map(|job| bulk::get(client, &layout.result(job))).collect();
         for read in join_all(reads).await {
             let Some((data, _)) = none_if_unreadable(read)? else { continue };
             bytes += data.len();
@@ -198,9 +198,9 @@ pub(crate) async fn sample_results(
 
 /// Returns the estimated total size of all dead letters, in bytes.
 pub(crate) async fn dead_bytes(client: &Client, layout: &Layout) -> Result<u64, Error> {
-    let (tasks, total) = newest(client, layout.dead(), MAX_IN_FLIGHT).await?;
-    let last = tasks.iter().take(window(client, MAX_IN_FLIGHT.into()));
-    let stats: Vec<_> = last.map(|task| client.exists(&layout.dead_letter(task))).collect();
+    let (jobs, total) = newest(client, layout.dead(), MAX_IN_FLIGHT).await?;
+    let last = jobs.iter().take(window(client, MAX_IN_FLIGHT.into()));
+    let stats: Vec<_> = last.map(|job| client.exists(&layout.dead_letter(job))).collect();
     let mut bytes = 0;
     let mut count = 0;
     for reply in join_all(stats).await {

@@ -1,8 +1,8 @@
-//! Finds out whether the previous task of a schedule is unfinished.
+//! Finds out whether the previous job of a schedule is unfinished.
 //!
-//! The multi that submits a task cannot store the task's ID in the schedule, because the server
-//! chooses the ID. A master therefore remembers the tasks that it has submitted, and searches the
-//! queue once for the tasks of earlier masters. A retry stores the ID of the task that it revives.
+//! The multi that submits a job cannot store the job's ID in the schedule, because the server
+//! chooses the ID. A master therefore remembers the jobs that it has submitted, and searches the
+//! queue once for the jobs of earlier masters. A retry stores the ID of the job that it revives.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,43 +17,43 @@ use crate::base::payload::decode;
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::{Layout, QueueNode};
 use crate::tasks::model::schedule::record::ScheduleRecord;
-use crate::tasks::model::task::TaskState;
+use crate::tasks::model::task::Place;
 use crate::tasks::operations::locate::{Location, locate};
 use crate::tasks::operations::scan::Scan;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{IdHead, TaskId};
+use crate::tasks::record::{IdHead, JobId};
 
 /// The maximum number of concurrent reads during a search.
 const MAX_IN_FLIGHT: usize = 64;
 
-/// Returns the submission ID of the task that a schedule submits for a due time.
+/// Returns the submission ID of the job that a schedule submits for a due time.
 pub(crate) fn submission_id(schedule: &str, due: i64) -> String {
     format!("{schedule}@{due}")
 }
 
-/// Returns the name of the schedule that has submitted the task with this submission ID.
+/// Returns the name of the schedule that has submitted the job with this submission ID.
 pub(crate) fn schedule_of(submission_id: &str) -> Option<&str> {
     submission_id.rsplit_once('@').map(|(schedule, _)| schedule)
 }
 
-/// The most recent task of each schedule, as far as the leading master knows.
-pub(crate) struct LatestTasks<'a> {
+/// The most recent job of each schedule, as far as the leading master knows.
+pub(crate) struct LatestJobs<'a> {
     client: &'a Client,
     layout: &'a Layout,
-    by_schedule: Mutex<BTreeMap<String, TaskId>>,
-    /// Whether `by_schedule` may lack a task. This is so at first, and after a lost reply.
+    by_schedule: Mutex<BTreeMap<String, JobId>>,
+    /// Whether `by_schedule` may lack a job. This is so at first, and after a lost reply.
     needs_search: AtomicBool,
     /// Allows one search at a time, whose result serves all schedules.
     searches: Semaphore,
-    /// The zxid up to which [`LatestTasks::include_changes`] has included all tasks.
+    /// The zxid up to which [`LatestJobs::include_changes`] has included all jobs.
     included_zxid: tokio::sync::Mutex<i64>,
 }
 
-impl<'a> LatestTasks<'a> {
-    pub(crate) fn new(client: &'a Client, layout: &'a Layout) -> LatestTasks<'a> {
+impl<'a> LatestJobs<'a> {
+    pub(crate) fn new(client: &'a Client, layout: &'a Layout) -> LatestJobs<'a> {
         let needs_search = AtomicBool::new(true);
         let searches = Semaphore::new(1);
-        LatestTasks {
+        LatestJobs {
             client,
             layout,
             by_schedule: Mutex::default(),
@@ -65,25 +65,25 @@ impl<'a> LatestTasks<'a> {
 
     /// Searches again before the next answer, unless the last search includes the change at `zxid`.
     ///
-    /// A client other than the master does not see the schedules submit their tasks. Each submit
+    /// A client other than the master does not see the schedules submit their jobs. Each submit
     /// writes the schedule, so that client must pass the schedule's `mzxid` here.
     pub(crate) async fn include_changes(&self, zxid: i64) -> Result<(), Error> {
         let mut included = self.included_zxid.lock().await;
         if zxid > *included {
             // The search will follow this read, so it also serves the other schedules.
-            let tasks = none_if_unreadable(self.client.exists(&self.layout.tasks()).await)?;
-            *included = zxid.max(tasks.flatten().unwrap_or_default().pzxid);
+            let jobs = none_if_unreadable(self.client.exists(&self.layout.jobs()).await)?;
+            *included = zxid.max(jobs.flatten().unwrap_or_default().pzxid);
             self.needs_search.store(true, Ordering::Relaxed);
         }
         Ok(())
     }
 
-    /// Records the reply to the multi that submits a task of `schedule`.
+    /// Records the reply to the multi that submits a job of `schedule`.
     pub(crate) fn on_submit_reply(&self, schedule: &str, reply: &Result<Vec<MultiResult>, Error>) {
         match reply.as_ref().map(|results| results.last()) {
             Ok(Some(MultiResult::Created { path, .. })) => {
-                if let Some(QueueNode::Task(task)) = self.layout.parse_path(path) {
-                    self.record(schedule, task);
+                if let Some(QueueNode::Job(job)) = self.layout.parse_path(path) {
+                    self.record(schedule, job);
                 }
             }
             Err(error) if error.outcome() == Outcome::NotApplied => {}
@@ -91,15 +91,15 @@ impl<'a> LatestTasks<'a> {
         }
     }
 
-    /// Returns the most recent or the retried task of `schedule` if it has no result or dead letter
-    /// yet. A retried task that has finished is removed from `record`.
+    /// Returns the most recent or the retried job of `schedule` if it has no result or dead letter
+    /// yet. A retried job that has finished is removed from `record`.
     pub(crate) async fn unfinished(
         &self,
         schedule: &str,
         record: &mut ScheduleRecord,
-    ) -> Result<Option<TaskId>, Error> {
-        if let Some(task) = self.if_unfinished(record.head.retried.map(CompactId::expand)).await? {
-            return Ok(Some(task));
+    ) -> Result<Option<JobId>, Error> {
+        if let Some(job) = self.if_unfinished(record.head.retried.map(CompactId::expand)).await? {
+            return Ok(Some(job));
         }
         record.head.retried = None;
         let permit = self.searches.acquire().await;
@@ -113,42 +113,42 @@ impl<'a> LatestTasks<'a> {
         self.if_unfinished(latest).await
     }
 
-    async fn if_unfinished(&self, task: Option<TaskId>) -> Result<Option<TaskId>, Error> {
-        let Some(task) = task else { return Ok(None) };
-        Ok(match locate(self.client, self.layout, &task).await? {
+    async fn if_unfinished(&self, job: Option<JobId>) -> Result<Option<JobId>, Error> {
+        let Some(job) = job else { return Ok(None) };
+        Ok(match locate(self.client, self.layout, &job).await? {
             Some(Location::Done(..) | Location::Dead(..)) | None => None,
-            Some(_) => Some(task),
+            Some(_) => Some(job),
         })
     }
 
-    /// Reads the waiting and assigned tasks, and records those that a schedule has submitted.
+    /// Reads the waiting and assigned jobs, and records those that a schedule has submitted.
     async fn search(&self) -> Result<(), Error> {
         self.client.sync(self.layout.root()).await?;
-        let unfinished = [TaskState::Waiting, TaskState::Assigned];
+        let unfinished = [Place::Waiting, Place::Assigned];
         let mut scan = Scan::new(self.client, self.layout, &unfinished);
         while let Some(page) = scan.next_page().await? {
             for batch in page.chunks(window(self.client, MAX_IN_FLIGHT)) {
-                for (task, found) in scan.read(batch).await? {
+                for (job, found) in scan.read(batch).await? {
                     if let Ok((head, _)) = decode::<IdHead>(&found.into_record().0)
                         && let Some(schedule) = schedule_of(&head.id)
                     {
-                        self.record(schedule, task);
+                        self.record(schedule, job);
                     }
                 }
             }
         }
-        // A master cannot have assigned a task to a worker whose assignments it may not list.
+        // A master cannot have assigned a job to a worker whose assignments it may not list.
         none_if_unreadable(scan.finish()).map(drop)
     }
 
-    fn record(&self, schedule: &str, task: TaskId) {
+    fn record(&self, schedule: &str, job: JobId) {
         let mut by_schedule = self.by_schedule();
-        if by_schedule.get(schedule).is_none_or(|known| *known < task) {
-            by_schedule.insert(schedule.to_owned(), task);
+        if by_schedule.get(schedule).is_none_or(|known| *known < job) {
+            by_schedule.insert(schedule.to_owned(), job);
         }
     }
 
-    fn by_schedule(&self) -> MutexGuard<'_, BTreeMap<String, TaskId>> {
+    fn by_schedule(&self) -> MutexGuard<'_, BTreeMap<String, JobId>> {
         lock(&self.by_schedule)
     }
 }

@@ -1,4 +1,4 @@
-//! Reclaims a task from a worker that has vanished, missed a deadline or left an offer unstarted.
+//! Reclaims a job from a worker that has vanished, missed a deadline or left an offer unstarted.
 //!
 //! Only an assignment whose start was recorded uses up an attempt. A missed deadline is left to a
 //! live supervisor, which kills the handler before it ends the attempt.
@@ -14,21 +14,21 @@ use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::unreadable_letter_op;
 use crate::tasks::operations::job_log;
-use crate::tasks::operations::marked::MarkedTask;
+use crate::tasks::operations::marked::MarkedJob;
 use crate::tasks::operations::settlement::{
-    AttemptFailure, HeldTask, Settlement, commit_settlement, is_conflict_at,
+    AttemptFailure, HeldJob, Settlement, commit_settlement, is_conflict_at,
 };
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{Cause, TaskHead, TaskId, worker_head};
+use crate::tasks::record::{Cause, JobHead, JobId, worker_head};
 
-/// Returns the failure to record for a task whose worker has vanished.
+/// Returns the failure to record for a job whose worker has vanished.
 pub(crate) fn vanished_failure(worker: &str, max_attempts: u32) -> AttemptFailure {
     AttemptFailure::new(Cause::Vanished, format!("worker {worker} vanished"), max_attempts)
 }
 
-/// Warns that a task is revoked because it has missed a deadline.
-pub(crate) fn log_missed_deadline(task: &TaskId, worker: &str, reason: &str) {
-    tracing::warn!(%task, worker, reason, "an attempt missed its deadline and is revoked");
+/// Warns that a job is revoked because it has missed a deadline.
+pub(crate) fn log_missed_deadline(job: &JobId, worker: &str, reason: &str) {
+    tracing::warn!(task = %job, worker, reason, "an attempt missed its deadline and is revoked");
 }
 
 /// Selects the assignments that must not be reclaimed.
@@ -45,9 +45,9 @@ pub(crate) enum Keep {
 
 /// The outcome of reclaiming an assignment.
 pub(crate) enum Reclaimed {
-    /// The task waits for its next attempt or has become a dead letter.
+    /// The job waits for its next attempt or has become a dead letter.
     Returned,
-    /// The task had not been started, and waits for the same attempt again.
+    /// The job had not been started, and waits for the same attempt again.
     Withdrawn,
     /// Another client has already settled the assignment.
     Gone,
@@ -57,29 +57,29 @@ pub(crate) enum Reclaimed {
     Started,
 }
 
-/// The arguments for reclaiming one task from one worker.
+/// The arguments for reclaiming one job from one worker.
 pub(crate) struct Reclaim<'a> {
     pub(crate) client: &'a Client,
     pub(crate) layout: &'a Layout,
     pub(crate) worker: &'a str,
-    pub(crate) task: &'a TaskId,
+    pub(crate) job: &'a JobId,
     /// The guard operations, which run first in the multi. They make the multi fail if the caller
-    /// is not allowed to reclaim the task.
+    /// is not allowed to reclaim the job.
     pub(crate) guard: Vec<MultiOp>,
     pub(crate) keep: Keep,
     pub(crate) failure: AttemptFailure,
 }
 
 impl Reclaim<'_> {
-    /// Reclaims the task. If the assignment changes concurrently, for example because the worker
+    /// Reclaims the job. If the assignment changes concurrently, for example because the worker
     /// reports progress, it is read again.
     ///
     /// # Errors
     /// Returns an error if the connection is lost, the session ends or the server rejects a
     /// request.
     pub(crate) async fn run(&self) -> Result<Reclaimed, Error> {
-        let &Reclaim { client, layout, worker, task, .. } = self;
-        let path = layout.assignment(worker, task);
+        let &Reclaim { client, layout, worker, job, .. } = self;
+        let path = layout.assignment(worker, job);
         let registered =
             matches!(self.keep, Keep::Registered).then(|| client.exists(&layout.worker(worker)));
         let assigned = client.exists(&path);
@@ -101,13 +101,13 @@ impl Reclaim<'_> {
 
         loop {
             let found = none_if_unreadable(bulk::get_sized(client, &path, &assigned).await)?;
-            // The task may have been assigned to the same worker again.
+            // The job may have been assigned to the same worker again.
             let Some((data, stat)) = found.filter(|(_, stat)| stat.czxid == assigned.czxid) else {
                 return Ok(Reclaimed::Gone);
             };
             // The handler has returned, so running it again would not help.
             if self.failure.cause == Cause::Deadline
-                && decode::<TaskHead>(&data).is_ok_and(|(head, _)| head.has_ended())
+                && decode::<JobHead>(&data).is_ok_and(|(head, _)| head.has_ended())
             {
                 return Ok(Reclaimed::Started);
             }
@@ -116,7 +116,7 @@ impl Reclaim<'_> {
             if unstarted.is_none() && matches!(self.keep, Keep::Started) {
                 return Ok(Reclaimed::Started);
             }
-            if let Some(marked) = MarkedTask::decode(task, worker, &data, &stat) {
+            if let Some(marked) = MarkedJob::decode(job, worker, &data, &stat) {
                 if Box::pin(marked.end(client, layout, &self.guard, false)).await? {
                     return Ok(Reclaimed::Returned);
                 } else {
@@ -130,12 +130,12 @@ impl Reclaim<'_> {
             let delete_at = ops.len();
             let creator = layout.creator(client).await?;
             ops.extend(self.ops(&creator, &data, &stat, is_started));
-            match commit_settlement(client, layout, task, ops).await {
+            match commit_settlement(client, layout, job, ops).await {
                 Ok(_) => {
                     if self.failure.cause == Cause::Deadline {
-                        log_missed_deadline(task, worker, &self.failure.reason);
+                        log_missed_deadline(job, worker, &self.failure.reason);
                     }
-                    job_log::reclaimed(task, worker, self.reason(), is_started);
+                    job_log::reclaimed(job, worker, self.reason(), is_started);
                     return Ok(if is_started { Reclaimed::Returned } else { Reclaimed::Withdrawn });
                 }
                 // The start record or the assignment has changed. A conflict in the caller's guard
@@ -166,23 +166,23 @@ impl Reclaim<'_> {
     /// Returns `None` if the assignment has been started. Otherwise, returns the operation that
     /// fails a multi if the worker records a start in the meantime.
     async fn check_unstarted(&self, data: &Bytes, stat: &Stat) -> Result<Option<MultiOp>, Error> {
-        let &Reclaim { client, layout, worker, task, .. } = self;
-        if !decode::<TaskHead>(data).is_ok_and(|(head, _)| head.counts_from_start()) {
+        let &Reclaim { client, layout, worker, job, .. } = self;
+        if !decode::<JobHead>(data).is_ok_and(|(head, _)| head.counts_from_start()) {
             return Ok(None);
         }
         let (starts, version) = StartRecord::read(client, layout, worker).await?;
         let is_started =
-            starts.covers(task, stat.czxid) && !is_planted(client, Failpoint::IgnoreStartRecord);
+            starts.covers(job, stat.czxid) && !is_planted(client, Failpoint::IgnoreStartRecord);
         Ok((!is_started).then(|| MultiOp::Check { path: layout.assignments(worker), version }))
     }
 
-    /// Returns the operations that delete the assignment and either requeue the task or create its
+    /// Returns the operations that delete the assignment and either requeue the job or create its
     /// dead letter.
     fn ops(&self, creator: &Creator, data: &Bytes, stat: &Stat, is_started: bool) -> Vec<MultiOp> {
-        let &Reclaim { client, layout, worker, task, .. } = self;
-        let path = layout.assignment(worker, task);
+        let &Reclaim { client, layout, worker, job, .. } = self;
+        let path = layout.assignment(worker, job);
         let mut ops = vec![MultiOp::Delete { path, version: stat.version }];
-        match decode::<TaskHead>(data) {
+        match decode::<JobHead>(data) {
             Ok((mut head, payload)) => {
                 head.scheduling.ended = false;
                 if !is_started && is_planted(client, Failpoint::RepeatOrdinary) {
@@ -191,10 +191,10 @@ impl Reclaim<'_> {
                 let settlement = if is_started {
                     let mut failure = self.failure.clone();
                     failure.reason.push_str(&format!(" during attempt {}", head.attempt));
-                    // Only the workers of an App, whose tasks have names, outlast an outage.
+                    // Only the workers of an App, whose jobs have names, outlast an outage.
                     if failure.cause == Cause::Vanished
                         && head.may_run_through_outage()
-                        && !head.options.needs.function().is_empty()
+                        && !head.options.needs.task().is_empty()
                     {
                         failure
                             .reason
@@ -205,12 +205,12 @@ impl Reclaim<'_> {
                     Settlement::Returned
                 };
 
-                let held_task = HeldTask::new(layout, worker, task, (head, payload), stat);
-                let progress = held_task.head.scheduling.has_progress;
-                ops.extend(held_task.destination_ops(creator, &settlement, progress, now(client)));
+                let held_job = HeldJob::new(layout, worker, job, (head, payload), stat);
+                let progress = held_job.head.scheduling.has_progress;
+                ops.extend(held_job.destination_ops(creator, &settlement, progress, now(client)));
             }
             Err(reason) => {
-                ops.push(unreadable_letter_op(creator, client, layout, task, data, reason))
+                ops.push(unreadable_letter_op(creator, client, layout, job, data, reason))
             }
         }
         ops

@@ -1,8 +1,8 @@
-//! Resubmission of a task from its dead letter.
+//! Resubmission of a job from its dead letter.
 //!
 //! A submission ID is normally random, but a replay derives it from the czxid of the dead letter.
-//! After a lost reply, the caller uses this ID to find the new task. Concurrent replays of one dead
-//! letter also derive the same ID, so they all return the same task.
+//! After a lost reply, the caller uses this ID to find the new job. Concurrent replays of one dead
+//! letter also derive the same ID, so they all return the same job.
 
 use std::sync::Arc;
 
@@ -17,14 +17,14 @@ use crate::base::session::{ErrorClass, after_partial_write, classify, wait_for_c
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::clock::{ensure_server_time, now};
-use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
+use crate::tasks::operations::dead_letter::{DeadJob, read_dead};
 use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::retry::exclusion::exclusive_schedule;
 use crate::tasks::operations::retry::{RetryOutcome, retry_many};
 use crate::tasks::operations::submission::{
-    GuardedKey, IncompleteKey, Key, complete_keys, created_task, find, new_task_path,
+    GuardedKey, IncompleteKey, Key, complete_keys, created_job, find, new_job_path,
 };
-use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::record::{JobHead, JobId};
 
 /// The maximum number of dead letters that are replayed concurrently.
 const MAX_IN_FLIGHT: usize = 64;
@@ -34,8 +34,8 @@ pub(crate) async fn replay_many(
     client: &Client,
     layout: &Layout,
     discards: &Arc<DiscardLog>,
-    tasks: &[TaskId],
-) -> Vec<Result<TaskId, Error>> {
+    jobs: &[JobId],
+) -> Vec<Result<JobId, Error>> {
     // The caller may have learned of a workflow from another server.
     let has_workflow = || async {
         let synced = client.sync(layout.root());
@@ -44,16 +44,16 @@ pub(crate) async fn replay_many(
         Ok(marker.await?.is_some())
     };
     let mut outcomes = match retry_on_disconnect(client, has_workflow).await {
-        Ok(true) => vec![Ok(None); tasks.len()],
-        Ok(false) => Vec::with_capacity(tasks.len()),
-        Err(error) => return vec![Err(error); tasks.len()],
+        Ok(true) => vec![Ok(None); jobs.len()],
+        Ok(false) => Vec::with_capacity(jobs.len()),
+        Err(error) => return vec![Err(error); jobs.len()],
     };
 
-    for tasks in tasks[outcomes.len()..].chunks(MAX_IN_FLIGHT) {
+    for jobs in jobs[outcomes.len()..].chunks(MAX_IN_FLIGHT) {
         let replays: Vec<_> =
-            tasks.iter().map(|task| Replay { client, layout, discards, task }).collect();
-        let since = latest_task_zxid(client, layout);
-        // Finish all reads before the first write, so that the new tasks are numbered in order.
+            jobs.iter().map(|job| Replay { client, layout, discards, job }).collect();
+        let since = latest_job_zxid(client, layout);
+        // Finish all reads before the first write, so that the new jobs are numbered in order.
         let plans = join_all(replays.iter().map(Replay::plan));
         let plans = layout.keep_acl_fresh(client, plans).await;
         let since = since.await;
@@ -61,85 +61,85 @@ pub(crate) async fn replay_many(
         outcomes.extend(join_all(commits).await);
     }
 
-    // The remaining tasks must keep their IDs, so they are retried instead.
-    let kept = tasks.iter().zip(&outcomes).filter(|(_, outcome)| matches!(outcome, Ok(None)));
-    let kept: Vec<_> = kept.map(|(task, _)| task.clone()).collect();
+    // The remaining jobs must keep their IDs, so they are retried instead.
+    let kept = jobs.iter().zip(&outcomes).filter(|(_, outcome)| matches!(outcome, Ok(None)));
+    let kept: Vec<_> = kept.map(|(job, _)| job.clone()).collect();
     let retried =
         if kept.is_empty() { Vec::new() } else { retry_many(client, layout, &kept).await };
     let mut retried = retried.into_iter();
 
-    let finish = |(task, outcome): (&TaskId, Result<Option<TaskId>, Error>)| {
+    let finish = |(job, outcome): (&JobId, Result<Option<JobId>, Error>)| {
         if let Some(new) = outcome? {
             return Ok(new);
         }
         match retried.next().transpose()? {
-            Some(outcome) if outcome.is_revived(task) || outcome != RetryOutcome::NotFailed => {
-                Ok(task.clone())
+            Some(outcome) if outcome.is_revived(job) || outcome != RetryOutcome::NotFailed => {
+                Ok(job.clone())
             }
-            _ => Err(missing_error(layout, task)),
+            _ => Err(missing_error(layout, job)),
         }
     };
-    tasks.iter().zip(outcomes).map(finish).collect()
+    jobs.iter().zip(outcomes).map(finish).collect()
 }
 
-fn missing_error(layout: &Layout, task: &TaskId) -> Error {
-    let message = format!("task {task} has no dead letter");
-    Error::new(ErrorCode::NoNode, message).with_path(layout.dead_letter(task))
+fn missing_error(layout: &Layout, job: &JobId) -> Error {
+    let message = format!("task {job} has no dead letter");
+    Error::new(ErrorCode::NoNode, message).with_path(layout.dead_letter(job))
 }
 
-/// Returns the zxid of the latest change to the waiting tasks, or 0 if it is unknown. The request
+/// Returns the zxid of the latest change to the waiting jobs, or 0 if it is unknown. The request
 /// is sent at once. A dead letter that a later read finds can only be replayed after that zxid.
-fn latest_task_zxid(client: &Client, layout: &Layout) -> impl Future<Output = i64> + use<> {
-    let read = client.exists(&layout.tasks());
+fn latest_job_zxid(client: &Client, layout: &Layout) -> impl Future<Output = i64> + use<> {
+    let read = client.exists(&layout.jobs());
     async { read.await.ok().flatten().map_or(0, |stat| stat.pzxid) }
 }
 
 /// Everything that the multi of a replay needs.
 struct ReplayPlan {
-    dead: DeadTask,
-    /// Whether the task is retried instead. Other tasks may know it by its ID, or it must not run
-    /// beside another task.
+    dead: DeadJob,
+    /// Whether the job is retried instead. Other jobs may know it by its ID, or it must not run
+    /// beside another job.
     keeps_id: bool,
-    /// The idempotence key that the new task takes over.
+    /// The idempotence key that the new job takes over.
     key: Option<GuardedKey>,
-    /// The header of the new task.
-    head: TaskHead,
-    /// The path of the new task, without its sequence number.
+    /// The header of the new job.
+    head: JobHead,
+    /// The path of the new job, without its sequence number.
     path: String,
     creator: Creator,
 }
 
-/// The replay of one task in a queue without workflows.
+/// The replay of one job in a queue without workflows.
 struct Replay<'a> {
     client: &'a Client,
     layout: &'a Layout,
     discards: &'a Arc<DiscardLog>,
-    task: &'a TaskId,
+    job: &'a JobId,
 }
 
 impl Replay<'_> {
     /// Reads the dead letter and its idempotence key. Returns `None` if there is no dead letter. A
-    /// retry then finds out whether the task's cancelled handler is still running.
+    /// retry then finds out whether the job's cancelled handler is still running.
     async fn plan(&self) -> Result<Option<ReplayPlan>, Error> {
-        let Some(dead) = read_dead(self.client, self.layout, self.task.clone()).await? else {
+        let Some(dead) = read_dead(self.client, self.layout, self.job.clone()).await? else {
             return Ok(None);
         };
         self.plan_for(dead).await.map(Some)
     }
 
-    async fn plan_for(&self, dead: DeadTask) -> Result<ReplayPlan, Error> {
-        let &Replay { client, layout, task, .. } = self;
+    async fn plan_for(&self, dead: DeadJob) -> Result<ReplayPlan, Error> {
+        let &Replay { client, layout, job, .. } = self;
         if dead.cancelled_run().is_some() {
             ensure_server_time(client, layout).await;
         }
         let creator = retry_on_disconnect(client, || layout.creator(client)).await?;
         let head = dead.replay_head(now(client));
         let has_key = !head.options.key.is_empty();
-        let guard = || Key::guard_own(client, layout, &head.options.key, task, &dead.head.id);
+        let guard = || Key::guard_own(client, layout, &head.options.key, job, &dead.head.id);
         let key = retry_on_disconnect(client, guard).await?;
-        let path = retry_on_disconnect(client, || new_task_path(client, layout)).await?;
+        let path = retry_on_disconnect(client, || new_job_path(client, layout)).await?;
 
-        let failed = dead.head.task.as_ref();
+        let failed = dead.head.job.as_ref();
         let keeps_id = dead.head.dependents.is_some()
             || failed.is_some_and(|failed| failed.options.links.has_dependencies())
             || (has_key && key.is_none())
@@ -147,18 +147,18 @@ impl Replay<'_> {
                 .await?
                 .is_some();
         if !keeps_id {
-            self.discards.record(client, layout, std::slice::from_ref(task)).await?;
+            self.discards.record(client, layout, std::slice::from_ref(job)).await?;
         }
         Ok(ReplayPlan { dead, keeps_id, key, head, path, creator })
     }
 
     /// Carries out a plan. The first multi is sent when the future is first polled. Returns the
-    /// new task, or `None` if the task must keep its ID.
+    /// new job, or `None` if the job must keep its ID.
     async fn commit(
         &self,
         plan: Result<Option<ReplayPlan>, Error>,
         since: i64,
-    ) -> Result<Option<TaskId>, Error> {
+    ) -> Result<Option<JobId>, Error> {
         let (Some(plan), mut is_reply_lost) = (plan?, false) else { return Ok(None) };
         let outcome = self.commit_with_retries(plan, since, &mut is_reply_lost).await;
         outcome.map_err(|error| after_partial_write(error, is_reply_lost))
@@ -169,14 +169,14 @@ impl Replay<'_> {
         mut plan: ReplayPlan,
         since: i64,
         is_reply_lost: &mut bool,
-    ) -> Result<Option<TaskId>, Error> {
+    ) -> Result<Option<JobId>, Error> {
         let mut backoff = Backoff::new();
         loop {
             if plan.keeps_id {
                 return Ok(None);
             }
             let error = match self.attempt(&mut plan).await {
-                Ok(task) => return Ok(Some(task)),
+                Ok(job) => return Ok(Some(job)),
                 Err(error) => error,
             };
 
@@ -196,7 +196,7 @@ impl Replay<'_> {
                     backoff.wait().await;
                     plan = self.plan_for(*dead).await?;
                 }
-                ReplayState::Created(task) => return Ok(Some(task)),
+                ReplayState::Created(job) => return Ok(Some(job)),
             }
         }
     }
@@ -205,42 +205,40 @@ impl Replay<'_> {
     /// after a replay attempt fails.
     async fn reread(
         &self,
-        original: &DeadTask,
-        head: &TaskHead,
+        original: &DeadJob,
+        head: &JobHead,
         since: i64,
     ) -> Result<ReplayState, Error> {
-        let path = self.layout.dead_letter(self.task);
+        let path = self.layout.dead_letter(self.job);
         retry_on_disconnect(self.client, || self.client.sync(&path)).await?;
-        let found = read_dead(self.client, self.layout, self.task.clone()).await?;
+        let found = read_dead(self.client, self.layout, self.job.clone()).await?;
         if let Some(next) = found.filter(|next| next.stat.czxid == original.stat.czxid) {
             return Ok(ReplayState::Retry(Box::new(next)));
         }
         let since = since.max(original.stat.czxid);
         let search = || find(self.client, self.layout, &head.id, since);
         let found = retry_on_disconnect(self.client, search).await?;
-        // We do not update the task's idempotence key here. The next submission with that key
+        // We do not update the job's idempotence key here. The next submission with that key
         // repairs the key's znode.
-        found.map(ReplayState::Created).ok_or_else(|| missing_error(self.layout, self.task))
+        found.map(ReplayState::Created).ok_or_else(|| missing_error(self.layout, self.job))
     }
 
-    async fn attempt(&self, plan: &mut ReplayPlan) -> Result<TaskId, Error> {
+    async fn attempt(&self, plan: &mut ReplayPlan) -> Result<JobId, Error> {
         let ReplayPlan { dead, key, head, path, creator, .. } = plan;
-        let delete = MultiOp::Delete {
-            path: self.layout.dead_letter(self.task),
-            version: dead.stat.version,
-        };
+        let delete =
+            MultiOp::Delete { path: self.layout.dead_letter(self.job), version: dead.stat.version };
         let mut ops = vec![delete];
         let key = key.take().map(|key| key.take_over(&head.id, &mut ops));
-        ops.push(creator.new_task_op(path.clone(), head, &dead.payload));
-        let task = created_task(&bulk::multi_in_order(self.client, ops).await?)?;
-        let key = key.map(|key| IncompleteKey { key, id: head.id.clone(), task: task.clone() });
+        ops.push(creator.new_job_op(path.clone(), head, &dead.payload));
+        let job = created_job(&bulk::multi_in_order(self.client, ops).await?)?;
+        let key = key.map(|key| IncompleteKey { key, id: head.id.clone(), job: job.clone() });
         complete_keys(self.client, Vec::from_iter(key));
-        Ok(task)
+        Ok(job)
     }
 }
 
 /// The state of a replay after a failed try.
 enum ReplayState {
-    Retry(Box<DeadTask>),
-    Created(TaskId),
+    Retry(Box<DeadJob>),
+    Created(JobId),
 }

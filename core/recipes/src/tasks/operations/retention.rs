@@ -1,6 +1,6 @@
 //! Deletion of results and dead letters, either individually or by age.
 //!
-//! A result or dead letter is deleted in the same multi as its idempotence key. If another task
+//! A result or dead letter is deleted in the same multi as its idempotence key. If another job
 //! still needs an expired record, only the key is deleted. A record's age is measured from the
 //! creation time of its znode.
 
@@ -28,7 +28,7 @@ use crate::tasks::layout::{Layout, RecordKind};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::discards::DiscardLog;
 use crate::tasks::operations::submission::GuardedKey;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// The interval at which a master without retention counts the results.
 const COUNT_INTERVAL: Duration = Duration::from_secs(60);
@@ -52,23 +52,23 @@ pub(crate) struct RetentionSweep {
 }
 
 impl RetentionSweep {
-    /// Deletes a task's result or dead letter. Returns `false` if it does not exist.
+    /// Deletes a job's result or dead letter. Returns `false` if it does not exist.
     pub(crate) fn forget<'a>(
         &'a self,
-        task: &'a TaskId,
+        job: &'a JobId,
         kind: RecordKind,
     ) -> SyncBoxFuture<'a, Result<bool, Error>> {
         Box::pin(async move {
-            let path = kind.path(&self.layout, task);
+            let path = kind.path(&self.layout, job);
             let guard_count = usize::from(self.check.is_some());
             let mut reply_lost = false;
             let mut backoff = Backoff::new();
             loop {
                 // If the record is missing after a lost reply, report success. The record was
                 // deleted either by this call or by another client.
-                let ops = retry_on_disconnect(&self.client, || self.ops(&path, task)).await?;
+                let ops = retry_on_disconnect(&self.client, || self.ops(&path, job)).await?;
                 let Some((ops, key)) = ops else { return Ok(reply_lost) };
-                self.record_discards(kind, std::slice::from_ref(task)).await?;
+                self.record_discards(kind, std::slice::from_ref(job)).await?;
                 let len = ops.len();
                 match self.client.multi(ops).await {
                     Ok(_) => {
@@ -94,7 +94,7 @@ impl RetentionSweep {
 
     /// Returns the operations that delete the record and its idempotence key, or `None` if the
     /// record does not exist.
-    async fn ops(&self, path: &str, task: &TaskId) -> Result<Option<Deletion>, Error> {
+    async fn ops(&self, path: &str, job: &JobId) -> Result<Option<Deletion>, Error> {
         let Some((data, stat)) = none_if_missing(bulk::get(&self.client, path).await)? else {
             return Ok(None);
         };
@@ -102,16 +102,16 @@ impl RetentionSweep {
         ops.push(MultiOp::Delete { path: path.to_owned(), version: stat.version });
         let (head, _) = decode::<RecordHead>(&data).unwrap_or_default();
         ops.extend(self.receipt_deletion(&head).await?);
-        let (key_ops, key) = self.key_release(task, &head).await?;
+        let (key_ops, key) = self.key_release(job, &head).await?;
         ops.extend(key_ops);
         Ok(Some((ops, key)))
     }
 
-    /// Records that `tasks` did not succeed, if their records are dead letters.
-    async fn record_discards(&self, kind: RecordKind, tasks: &[TaskId]) -> Result<(), Error> {
+    /// Records that `jobs` did not succeed, if their records are dead letters.
+    async fn record_discards(&self, kind: RecordKind, jobs: &[JobId]) -> Result<(), Error> {
         match kind {
             RecordKind::Done => Ok(()),
-            RecordKind::Dead => self.discards.record(&self.client, &self.layout, tasks).await,
+            RecordKind::Dead => self.discards.record(&self.client, &self.layout, jobs).await,
         }
     }
 
@@ -146,22 +146,22 @@ impl RetentionSweep {
         let client = &self.client;
         let before_ms = now(&self.client).saturating_sub(millis(age));
         let mut listing = Listing::ascending(kind.parent_path(&self.layout), BATCH_LEN);
-        let mut tasks = Vec::new();
+        let mut jobs = Vec::new();
         let mut deleted = Deleted::default();
         let mut backoff = Backoff::new();
 
-        while !(tasks.is_empty() && listing.is_finished()) {
+        while !(jobs.is_empty() && listing.is_finished()) {
             let step = async {
                 // After a disconnect, the previous page is tried again.
-                if tasks.is_empty() {
-                    tasks = listing.next(client).await?.unwrap_or_default();
+                if jobs.is_empty() {
+                    jobs = listing.next(client).await?.unwrap_or_default();
                 }
-                let mut records = self.read_stats(&tasks, kind).await?;
+                let mut records = self.read_stats(&jobs, kind).await?;
                 records.retain(|record| record.stat.ctime <= before_ms);
                 self.delete(records, kind, &mut deleted).await
             };
             match step.await {
-                Ok(()) => tasks.clear(),
+                Ok(()) => jobs.clear(),
                 Err(error) => {
                     let retried = backoff.retry_on_disconnect(client, error).await;
                     retried.map_err(|error| after_partial_write(error, deleted.count > 0))?;

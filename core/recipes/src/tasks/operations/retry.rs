@@ -1,9 +1,9 @@
-//! Runs failed tasks again under their own IDs, without repeating finished work.
+//! Runs failed jobs again under their own IDs, without repeating finished work.
 //!
-//! A retry first follows the tasks' inputs to the [causes](causes) of their failures. It then
-//! revives those, and all tasks that have failed because of them. Before a dependent fails, the
+//! A retry first follows the jobs' inputs to the [causes](causes) of their failures. It then
+//! revives those, and all jobs that have failed because of them. Before a dependent fails, the
 //! dead letter of its input records a range of IDs that includes it. A retry follows these ranges,
-//! and moves the tasks back to the queue in one multi. If they exceed a request, inputs are moved
+//! and moves the jobs back to the queue in one multi. If they exceed a request, inputs are moved
 //! before their dependents.
 
 pub(crate) mod causes;
@@ -30,52 +30,52 @@ use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify};
 use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::clock::{ensure_server_time, now};
-use crate::tasks::operations::dead_letter::{DeadTask, read_dead};
+use crate::tasks::operations::dead_letter::{DeadJob, read_dead};
 use crate::tasks::operations::discards::{Ending, ending};
 use crate::tasks::operations::inputs::exists;
-use crate::tasks::operations::overlap::LatestTasks;
+use crate::tasks::operations::overlap::LatestJobs;
 use crate::tasks::operations::submission::GuardedKey;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{Cause, TaskHead, TaskId};
+use crate::tasks::record::{Cause, JobHead, JobId};
 
 /// The maximum number of dead letters that are read concurrently.
 const MAX_IN_FLIGHT: usize = 64;
 
-/// The effect of [`crate::TaskQueue::retry_many`] on one task.
+/// The effect of [`crate::TaskQueue::retry_many`] on one job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum RetryOutcome {
-    /// The task is back in the queue.
+    /// The job is back in the queue.
     Revived,
-    /// The task has no dead letter, or another client has just retried it.
+    /// The job has no dead letter, or another client has just retried it.
     NotFailed,
-    /// The task keeps its dead letter, for this reason.
+    /// The job keeps its dead letter, for this reason.
     Refused(String),
 }
 
 impl RetryOutcome {
-    /// Returns `true` if the task was revived. Logs a refusal, whose reason the caller drops.
-    pub(crate) fn is_revived(&self, task: &TaskId) -> bool {
+    /// Returns `true` if the job was revived. Logs a refusal, whose reason the caller drops.
+    pub(crate) fn is_revived(&self, job: &JobId) -> bool {
         if let RetryOutcome::Refused(reason) = self {
-            tracing::warn!(%task, "a task is not retried, because {reason}");
+            tracing::warn!(task = %job, "a task is not retried, because {reason}");
         }
         *self == RetryOutcome::Revived
     }
 }
 
-/// The reason to revive a task.
+/// The reason to revive a job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Motive {
     Origin(Origin),
-    /// This input is revived, which only matters if the task has failed because of it.
+    /// This input is revived, which only matters if the job has failed because of it.
     Input(CompactId),
 }
 
-/// A task that is revived if its dead letter gives a [`Motive`].
+/// A job that is revived if its dead letter gives a [`Motive`].
 #[derive(Clone, Copy)]
 struct RetryCandidate {
-    task: CompactId,
-    /// `None` for a task that may have failed because of a revived input.
+    job: CompactId,
+    /// `None` for a job that may have failed because of a revived input.
     origin: Option<Origin>,
 }
 
@@ -83,7 +83,7 @@ struct RetryCandidate {
 #[derive(Clone, Default)]
 struct Todo {
     candidates: VecDeque<RetryCandidate>,
-    /// The dependents of revived tasks. Many inputs can have nearly the same range, so the ranges
+    /// The dependents of revived jobs. Many inputs can have nearly the same range, so the ranges
     /// are collected until no candidate is left, and then listed together.
     ranges: Vec<DependentRange>,
 }
@@ -92,10 +92,10 @@ struct Todo {
 struct Found {
     candidate: RetryCandidate,
     motive: Motive,
-    letter: DeadTask,
+    letter: DeadJob,
 }
 
-/// A task that a multi revives.
+/// A job that a multi revives.
 struct Revival {
     motive: Motive,
     /// The czxid of its dead letter.
@@ -104,7 +104,7 @@ struct Revival {
     dependents: Option<DependentRange>,
 }
 
-/// The tasks that one multi revives.
+/// The jobs that one multi revives.
 #[derive(Default)]
 struct RevivalBatch {
     ops: Vec<MultiOp>,
@@ -116,22 +116,22 @@ struct RevivalBatch {
     rest: Todo,
 }
 
-/// Retries `tasks` together, and returns the outcome for each.
+/// Retries `jobs` together, and returns the outcome for each.
 pub(crate) async fn retry_many(
     client: &Client,
     layout: &Layout,
-    tasks: &[TaskId],
+    jobs: &[JobId],
 ) -> Vec<Result<RetryOutcome, Error>> {
     let mut retry = Retry::new(client, layout);
-    let together = layout.keep_acl_fresh(client, retry.run(tasks)).await;
-    let mut outcomes = Vec::with_capacity(tasks.len());
-    for task in tasks {
+    let together = layout.keep_acl_fresh(client, retry.run(jobs)).await;
+    let mut outcomes = Vec::with_capacity(jobs.len());
+    for job in jobs {
         outcomes.push(match &together {
-            Ok(causes) => Ok(retry.outcome(task, causes)),
-            // A task that the server rejects must not hold back the others.
-            Err(error) if tasks.len() > 1 && classify(error) == ErrorClass::Rejected => {
-                let alone = retry.run(std::slice::from_ref(task)).await;
-                alone.map(|causes| retry.outcome(task, &causes))
+            Ok(causes) => Ok(retry.outcome(job, causes)),
+            // A job that the server rejects must not hold back the others.
+            Err(error) if jobs.len() > 1 && classify(error) == ErrorClass::Rejected => {
+                let alone = retry.run(std::slice::from_ref(job)).await;
+                alone.map(|causes| retry.outcome(job, &causes))
             }
             Err(error) => Err(error.clone()),
         });
@@ -144,13 +144,13 @@ struct Retry<'a> {
     client: &'a Client,
     layout: &'a Layout,
     revived: BTreeSet<CompactId>,
-    /// A task that fails again during the call is revived only once per revival of its input.
+    /// A job that fails again during the call is revived only once per revival of its input.
     handled: BTreeSet<(CompactId, Motive)>,
-    /// The revived tasks that had failed dependents.
+    /// The revived jobs that had failed dependents.
     inputs: BTreeSet<CompactId>,
     refusals: BTreeMap<CompactId, String>,
     is_reply_lost: bool,
-    /// Whether the queue is full, so that each dead letter must make room for its task.
+    /// Whether the queue is full, so that each dead letter must make room for its job.
     deletes_first: bool,
 }
 
@@ -168,19 +168,19 @@ impl<'a> Retry<'a> {
         }
     }
 
-    fn run<'f>(&'f mut self, tasks: &'f [TaskId]) -> BoxFuture<'f, Result<Causes, Error>> {
+    fn run<'f>(&'f mut self, jobs: &'f [JobId]) -> BoxFuture<'f, Result<Causes, Error>> {
         Box::pin(async move {
             // The caller may have learned of the failure from another server.
             self.sync().await?;
 
-            // These tasks come first. One whose handler ends meanwhile gets a dead letter, which
+            // These jobs come first. One whose handler ends meanwhile gets a dead letter, which
             // `find_causes` then reads.
-            self.revive_stopping(tasks)
+            self.revive_stopping(jobs)
                 .await
                 .map_err(|error| after_partial_write(error, !self.revived.is_empty()))?;
 
-            let causes = self.find_causes(tasks).await?;
-            let candidate = |(task, origin)| RetryCandidate { task, origin: Some(origin) };
+            let causes = self.find_causes(jobs).await?;
+            let candidate = |(job, origin)| RetryCandidate { job, origin: Some(origin) };
             let candidates = causes.origins().into_iter().map(candidate).collect();
             let revived = self.revive(Todo { candidates, ranges: Vec::new() }).await;
             let has_written = self.is_reply_lost || !self.revived.is_empty();
@@ -188,18 +188,18 @@ impl<'a> Retry<'a> {
         })
     }
 
-    fn outcome(&self, task: &TaskId, causes: &Causes) -> RetryOutcome {
-        let Some(task) = CompactId::of(task) else { return RetryOutcome::NotFailed };
-        if self.revived.contains(&task) {
+    fn outcome(&self, job: &JobId, causes: &Causes) -> RetryOutcome {
+        let Some(job) = CompactId::of(job) else { return RetryOutcome::NotFailed };
+        if self.revived.contains(&job) {
             return RetryOutcome::Revived;
         }
-        let reason = match (self.refusals.get(&task), causes.first_failure(task)) {
+        let reason = match (self.refusals.get(&job), causes.first_failure(job)) {
             (Some(reason), _) => Some(reason.clone()),
             (None, Some(first)) if first.stays_cancelled => {
-                Some(format!("it needs the cancelled {}", first.task.expand()))
+                Some(format!("it needs the cancelled {}", first.job.expand()))
             }
-            (None, Some(first)) => self.refusals.get(&first.task).map(|reason| {
-                format!("it needs {}, which cannot run while {reason}", first.task.expand())
+            (None, Some(first)) => self.refusals.get(&first.job).map(|reason| {
+                format!("it needs {}, which cannot run while {reason}", first.job.expand())
             }),
             (None, None) => None,
         };
@@ -213,29 +213,29 @@ impl<'a> Retry<'a> {
         }
     }
 
-    /// Retries those of `tasks` that are cancelled but have no dead letter yet.
-    async fn revive_stopping(&mut self, tasks: &[TaskId]) -> Result<(), Error> {
+    /// Retries those of `jobs` that are cancelled but have no dead letter yet.
+    async fn revive_stopping(&mut self, jobs: &[JobId]) -> Result<(), Error> {
         let client = self.client;
         let layout = self.layout;
-        let paths = || tasks.iter().map(|task| layout.dead_letter(task)).collect();
+        let paths = || jobs.iter().map(|job| layout.dead_letter(job)).collect();
         let read = || read_each(client, paths(), Client::exists);
         let letters = retry_on_disconnect(client, read).await?;
 
-        let latest = &LatestTasks::new(client, layout);
-        let retries = tasks.iter().zip(letters).filter(|(_, letter)| matches!(letter, Some(None)));
-        let retries = retries.filter_map(|(task, _)| CompactId::of(task)).map(|task| async move {
-            (task, retry_stopping(client, layout, latest, &task.expand()).await)
+        let latest = &LatestJobs::new(client, layout);
+        let retries = jobs.iter().zip(letters).filter(|(_, letter)| matches!(letter, Some(None)));
+        let retries = retries.filter_map(|(job, _)| CompactId::of(job)).map(|job| async move {
+            (job, retry_stopping(client, layout, latest, &job.expand()).await)
         });
         let mut outcomes = stream::iter(retries.collect::<Vec<_>>())
             .buffer_unordered(window(client, 4 * MAX_IN_FLIGHT).div_ceil(4));
 
-        while let Some((task, outcome)) = outcomes.next().await {
+        while let Some((job, outcome)) = outcomes.next().await {
             match outcome? {
                 RetryOutcome::Revived => {
-                    self.revived.insert(task);
+                    self.revived.insert(job);
                 }
                 RetryOutcome::Refused(reason) => {
-                    self.refusals.insert(task, reason);
+                    self.refusals.insert(job, reason);
                 }
                 RetryOutcome::NotFailed => {}
             }
@@ -243,23 +243,22 @@ impl<'a> Retry<'a> {
         Ok(())
     }
 
-    async fn find_causes(&self, tasks: &[TaskId]) -> Result<Causes, Error> {
-        // A task that this call has revived may have failed again.
-        let named =
-            tasks.iter().filter_map(CompactId::of).filter(|task| !self.revived.contains(task));
+    async fn find_causes(&self, jobs: &[JobId]) -> Result<Causes, Error> {
+        // A job that this call has revived may have failed again.
+        let named = jobs.iter().filter_map(CompactId::of).filter(|job| !self.revived.contains(job));
         let mut causes = Causes::of(named);
         loop {
-            let tasks = causes.next_reads(window(self.client, 4 * MAX_IN_FLIGHT).div_ceil(4));
-            if tasks.is_empty() {
+            let jobs = causes.next_reads(window(self.client, 4 * MAX_IN_FLIGHT).div_ceil(4));
+            if jobs.is_empty() {
                 return Ok(causes);
             }
-            let read = |task: &CompactId| {
-                let task = *task;
-                retry_on_disconnect(self.client, move || self.fate(task))
+            let read = |job: &CompactId| {
+                let job = *job;
+                retry_on_disconnect(self.client, move || self.fate(job))
             };
-            let reads: Vec<_> = tasks.iter().map(read).collect();
-            for (task, fate) in tasks.into_iter().zip(try_join_all(reads).await?) {
-                causes.add(task, fate);
+            let reads: Vec<_> = jobs.iter().map(read).collect();
+            for (job, fate) in jobs.into_iter().zip(try_join_all(reads).await?) {
+                causes.add(job, fate);
             }
             if is_planted(self.client, Failpoint::RetryWithoutCauses) {
                 causes.next_reads(usize::MAX);
@@ -267,10 +266,10 @@ impl<'a> Retry<'a> {
         }
     }
 
-    async fn fate(&self, task: CompactId) -> Result<Fate, Error> {
+    async fn fate(&self, job: CompactId) -> Result<Fate, Error> {
         let client = self.client;
         let layout = self.layout;
-        let id = task.expand();
+        let id = job.expand();
         Ok(match read_dead(client, layout, id.clone()).await? {
             Some(mut letter) => {
                 if is_planted(client, Failpoint::ReviveCancelled) && letter.is_cancelled() {
@@ -284,10 +283,10 @@ impl<'a> Retry<'a> {
         })
     }
 
-    /// Revives `todo` and the tasks that have failed because of them, one multi at a time.
+    /// Revives `todo` and the jobs that have failed because of them, one multi at a time.
     async fn revive(&mut self, mut todo: Todo) -> Result<(), Error> {
         let mut backoff = Backoff::new();
-        let latest = LatestTasks::new(self.client, self.layout);
+        let latest = LatestJobs::new(self.client, self.layout);
         loop {
             // `todo` only advances once a multi is known to be applied. After any error, the same
             // candidates are planned again from new reads.
@@ -313,7 +312,7 @@ impl<'a> Retry<'a> {
                     continue;
                 }
                 Err(error) if is_conflict(self.layout, &error) => {
-                    // Creating a task fails in the same way if its parent has been deleted.
+                    // Creating a job fails in the same way if its parent has been deleted.
                     if backoff.attempts() > 0 {
                         retry_on_disconnect(self.client, || self.layout.prepare(self.client))
                             .await?;
@@ -338,12 +337,12 @@ impl<'a> Retry<'a> {
         let is_member = |input: &CompactId| members.contains_key(input);
         self.handled
             .retain(|(_, motive)| !matches!(motive, Motive::Input(input) if is_member(input)));
-        for (task, member) in members {
-            self.handled.insert((task, member.motive));
-            self.revived.insert(task);
+        for (job, member) in members {
+            self.handled.insert((job, member.motive));
+            self.revived.insert(job);
             // A dependent may have failed after its range was listed. From now on, none can.
             if let Some(range) = member.dependents {
-                self.inputs.insert(task);
+                self.inputs.insert(job);
                 todo.ranges.push(range);
             }
         }
@@ -355,7 +354,7 @@ impl<'a> Retry<'a> {
         members: &mut BTreeMap<CompactId, Revival>,
     ) -> Result<(), Error> {
         self.sync().await?;
-        let paths = || members.keys().map(|task| self.layout.dead_letter(&task.expand())).collect();
+        let paths = || members.keys().map(|job| self.layout.dead_letter(&job.expand())).collect();
         let read = || read_each(self.client, paths(), Client::exists);
         let mut stats = retry_on_disconnect(self.client, read).await?.into_iter();
         members.retain(|_, member| {
@@ -364,11 +363,11 @@ impl<'a> Retry<'a> {
         Ok(())
     }
 
-    /// Collects `todo` and the tasks that have failed because of them, until a multi is full.
+    /// Collects `todo` and the jobs that have failed because of them, until a multi is full.
     async fn plan(
         &mut self,
         mut todo: Todo,
-        latest: &LatestTasks<'_>,
+        latest: &LatestJobs<'_>,
     ) -> Result<RevivalBatch, Error> {
         let client = self.client;
         let layout = self.layout;
@@ -380,11 +379,11 @@ impl<'a> Retry<'a> {
             let letters: Vec<_> = found.iter().map(|found| &found.letter).collect();
             for admission in exclusion.admit(&letters).await? {
                 let Some(Found { candidate, motive, letter }) = found.pop_front() else { break };
-                let task = candidate.task;
+                let job = candidate.job;
                 let Reservation { mut ops, key } = match admission {
                     Ok(reservation) => reservation,
                     Err(reason) => {
-                        self.refusals.insert(task, reason);
+                        self.refusals.insert(job, reason);
                         continue;
                     }
                 };
@@ -397,7 +396,7 @@ impl<'a> Retry<'a> {
                 }
                 ops.extend(moves);
 
-                // The first task joins whatever its size. The rest keep their order, so that inputs
+                // The first job joins whatever its size. The rest keep their order, so that inputs
                 // are still revived before their dependents.
                 batch.bytes += ops.iter().map(|op| client.multi_op_size(op)).sum::<usize>();
                 if !batch.members.is_empty() && batch.bytes > max_batch_bytes(client) {
@@ -411,7 +410,7 @@ impl<'a> Retry<'a> {
                 batch.keys.extend(key);
                 let czxid = letter.stat.czxid;
                 let dependents = letter.head.dependents;
-                batch.members.insert(task, Revival { motive, czxid, dependents });
+                batch.members.insert(job, Revival { motive, czxid, dependents });
                 todo.ranges.extend(dependents);
             }
         }
@@ -422,9 +421,9 @@ impl<'a> Retry<'a> {
     async fn refill(&self, todo: &mut Todo) -> Result<bool, Error> {
         if todo.candidates.is_empty() && !is_planted(self.client, Failpoint::RetryAlone) {
             let ranges = std::mem::take(&mut todo.ranges);
-            let tasks = list_ranges(self.client, self.layout, ranges).await?;
-            let candidate = |task| RetryCandidate { task, origin: None };
-            todo.candidates.extend(tasks.into_iter().map(candidate));
+            let jobs = list_ranges(self.client, self.layout, ranges).await?;
+            let candidate = |job| RetryCandidate { job, origin: None };
+            todo.candidates.extend(jobs.into_iter().map(candidate));
         }
         Ok(!todo.candidates.is_empty())
     }
@@ -437,10 +436,10 @@ impl<'a> Retry<'a> {
     ) -> Result<VecDeque<Found>, Error> {
         let count = candidates.len().min(window(self.client, MAX_IN_FLIGHT));
         let mut candidates: Vec<_> = candidates.drain(..count).collect();
-        candidates.retain(|candidate| !batch.members.contains_key(&candidate.task));
+        candidates.retain(|candidate| !batch.members.contains_key(&candidate.job));
         let mut reads = Vec::with_capacity(count);
-        for RetryCandidate { task, .. } in &candidates {
-            reads.push(read_dead(self.client, self.layout, task.expand()));
+        for RetryCandidate { job, .. } in &candidates {
+            reads.push(read_dead(self.client, self.layout, job.expand()));
         }
 
         let mut found = VecDeque::new();
@@ -448,8 +447,8 @@ impl<'a> Retry<'a> {
         for (candidate, letter) in candidates.into_iter().zip(try_join_all(reads).await?) {
             if let Some(letter) = letter
                 && let Some(motive) = self.motive(candidate, &letter, batch)
-                && !self.handled.contains(&(candidate.task, motive))
-                && seen.insert(candidate.task)
+                && !self.handled.contains(&(candidate.job, motive))
+                && seen.insert(candidate.job)
             {
                 found.push_back(Found { candidate, motive, letter });
             }
@@ -461,11 +460,11 @@ impl<'a> Retry<'a> {
     fn motive(
         &self,
         candidate: RetryCandidate,
-        letter: &DeadTask,
+        letter: &DeadJob,
         batch: &RevivalBatch,
     ) -> Option<Motive> {
         if let Some(origin) = candidate.origin {
-            // Another czxid means that the task has been retried and has failed again.
+            // Another czxid means that the job has been retried and has failed again.
             return (letter.stat.czxid == origin.czxid).then_some(Motive::Origin(origin));
         }
         let input = letter.head.failed_input?;
@@ -473,7 +472,7 @@ impl<'a> Retry<'a> {
         is_revived.then_some(Motive::Input(input))
     }
 
-    async fn revived_head(&self, letter: &DeadTask, motive: Motive) -> TaskHead {
+    async fn revived_head(&self, letter: &DeadJob, motive: Motive) -> JobHead {
         let planted = |failpoint| is_planted(self.client, failpoint);
         if letter.cancelled_run().is_some() {
             ensure_server_time(self.client, self.layout).await;
@@ -494,42 +493,41 @@ fn is_conflict(layout: &Layout, error: &Error) -> bool {
             || (error.is(NodeExists) && is_key()))
 }
 
-impl DeadTask {
-    /// Returns the header with which the task waits again under its own ID. A task that had
+impl DeadJob {
+    /// Returns the header with which the job waits again under its own ID. A job that had
     /// returned an output waits for that output, unless `drops_output` is set.
-    pub(crate) fn retry_head(&self, drops_output: bool, now_ms: i64) -> TaskHead {
+    pub(crate) fn retry_head(&self, drops_output: bool, now_ms: i64) -> JobHead {
         let mut head = self.replay_head(now_ms);
-        if let Some(task) = &self.head.task {
+        if let Some(job) = &self.head.job {
             let keeps_output = self.returned_output().is_some() && !drops_output;
-            if keeps_output
-                || (self.head.failed_input.is_some() && task.scheduling.assignments == 0)
+            if keeps_output || (self.head.failed_input.is_some() && job.scheduling.assignments == 0)
             {
-                // The task has not failed for reasons of its own, so its delay still applies.
-                head = (**task).clone();
+                // The job has not failed for reasons of its own, so its delay still applies.
+                head = (**job).clone();
             }
             // Retention relies on submission times that ascend with the IDs.
-            head.history.submitted_ms = task.history.submitted_ms;
+            head.history.submitted_ms = job.history.submitted_ms;
             head.history.due_ms = now_ms;
-            head.id = task.id.clone();
-            head.scheduling.assignments = task.scheduling.assignments;
+            head.id = job.id.clone();
+            head.scheduling.assignments = job.scheduling.assignments;
         }
         head.history.letter_version = self.next_version();
         head
     }
 
-    /// Returns the operations that move the task from its dead letter back to the queue.
+    /// Returns the operations that move the job from its dead letter back to the queue.
     ///
-    /// The master must learn of the waiting task first, because the deletion unpins its inputs.
+    /// The master must learn of the waiting job first, because the deletion unpins its inputs.
     pub(crate) fn retry_ops(
         &self,
         creator: &Creator,
         layout: &Layout,
-        head: &TaskHead,
+        head: &JobHead,
     ) -> Vec<MultiOp> {
-        let path = layout.dead_letter(&self.task);
+        let path = layout.dead_letter(&self.job);
         let version = self.stat.version;
         let mut ops = vec![MultiOp::Check { path: path.clone(), version }];
-        ops.extend(creator.task_ops(layout.task(&self.task), head, &self.payload));
+        ops.extend(creator.job_ops(layout.job(&self.job), head, &self.payload));
         ops.push(MultiOp::delete(path, version));
         ops
     }

@@ -1,6 +1,6 @@
 //! Reads and writes the receipts of the rows of an outbox.
 //!
-//! A receipt is a znode that is created in the same multi as its row's task, so at most one request
+//! A receipt is a znode that is created in the same multi as its row's job, so at most one request
 //! for a row succeeds. Its path depends only on the row's ID. That multi also writes the receipt's
 //! folder, whose modification time is therefore that of its newest receipt.
 //!
@@ -66,10 +66,10 @@ impl RowState {
     }
 }
 
-/// The receipts that a submission writes. It is empty unless the tasks come from an outbox.
+/// The receipts that a submission writes. It is empty unless the jobs come from an outbox.
 #[derive(Debug, Default)]
 pub(crate) struct RowReceipts {
-    /// The paths of the receipts of each task.
+    /// The paths of the receipts of each job.
     paths: Vec<Vec<String>>,
     /// The folders that did not exist when the receipts were looked up.
     missing: BTreeSet<String>,
@@ -102,7 +102,7 @@ impl RowReceipts {
         RowReceipts { check, ..self }
     }
 
-    /// Adds the rows of the next task.
+    /// Adds the rows of the next job.
     pub(crate) fn push<'a>(&mut self, layout: &Layout, ids: impl Iterator<Item = &'a RowId>) {
         self.paths.push(ids.map(|id| layout.row_receipt(id)).collect());
     }
@@ -111,19 +111,19 @@ impl RowReceipts {
         self.paths.is_empty()
     }
 
-    /// Returns the paths of the receipts of the task at `index`.
+    /// Returns the paths of the receipts of the job at `index`.
     pub(crate) fn of(&self, index: usize) -> &[String] {
         self.paths.get(index).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns an estimate of what the task at `index` adds to a request, in bytes. It allows for
+    /// Returns an estimate of what the job at `index` adds to a request, in bytes. It allows for
     /// one new folder for each receipt.
     pub(crate) fn size_of(&self, creator: &Creator, client: &Client, index: usize) -> usize {
         let size = |path: &String| client.multi_op_size(&creation(creator, path));
         3 * self.of(index).iter().map(size).sum::<usize>()
     }
 
-    /// Returns the operations that create the receipts of the tasks at `indices`.
+    /// Returns the operations that create the receipts of the jobs at `indices`.
     ///
     /// The operations also create missing folders, so a rejected request leaves no empty folder.
     pub(crate) fn ops(

@@ -1,9 +1,9 @@
-//! Lists and reads the tasks of a queue while they move between znodes.
+//! Lists and reads the jobs of a queue while they move between znodes.
 //!
-//! A task moves from `tasks` to an assignment, and from there to `results` or `dead`. It only moves
+//! A job moves from `tasks` to an assignment, and from there to `results` or `dead`. It only moves
 //! backwards by entering `tasks` again. A pass over the parents in that order therefore misses no
-//! task, provided that the children of `tasks` stay the same. On a busy queue they do not, so the
-//! pass is repeated under a watch on `tasks`, and includes every task that the watch reports.
+//! job, provided that the children of `tasks` stay the same. On a busy queue they do not, so the
+//! pass is repeated under a watch on `tasks`, and includes every job that the watch reports.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Range;
@@ -20,41 +20,41 @@ use crate::base::retry::Backoff;
 use crate::base::znode::none_if_missing;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::layout::{Layout, QueueNode};
-use crate::tasks::model::task::TaskState::{self, Assigned, Done, Waiting};
-use crate::tasks::model::task::{FoundTask, PLACES};
+use crate::tasks::model::task::Place::{self, Assigned, Done, Waiting};
+use crate::tasks::model::task::{FoundJob, PLACES};
 use crate::tasks::operations::locate::{Location, locate};
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
 
 /// The maximum number of listings or reads that are in flight.
 pub(crate) const MAX_IN_FLIGHT: usize = 256;
 /// The maximum number of parents whose headers are read concurrently.
 const MAX_PARENTS_READ: usize = 2;
-/// The number of passes over one page after which a scan accepts that it may have missed a task.
+/// The number of passes over one page after which a scan accepts that it may have missed a job.
 const MAX_PASSES: u32 = 8;
-/// How often the tasks that have moved are listed again, before each is located by itself.
+/// How often the jobs that have moved are listed again, before each is located by itself.
 const MAX_RELISTINGS: u32 = 2;
 /// The longest delay after a reconnect. A longer one could outlast every connection of a bad link.
 pub(crate) const MAX_RETRY_DELAY: Duration = Duration::from_millis(50);
 
-/// Where a listing has seen a task: the kind of parent znode, and the worker of an assignment.
-pub(crate) type Place = (TaskState, String);
+/// Where a listing has seen a job: the kind of parent znode, and the worker of an assignment.
+pub(crate) type ListedPlace = (Place, String);
 
 type Read = Result<(Bytes, Stat), Error>;
 
-/// Tasks, each with the place where it was last seen.
-type ListedTasks = Vec<(TaskId, Place)>;
+/// Jobs, each with the place where it was last seen.
+type ListedJobs = Vec<(JobId, ListedPlace)>;
 
-/// A cursor over the tasks in some places, in the order of their IDs.
+/// A cursor over the jobs in some places, in the order of their IDs.
 ///
-/// A task that is in one of the places throughout the scan is listed exactly once, unless
+/// A job that is in one of the places throughout the scan is listed exactly once, unless
 /// [`Scan::finish`] returns an error. The caller must `sync` first. Every method continues after a
 /// disconnect.
 pub(crate) struct Scan<'a> {
     client: &'a Client,
     layout: &'a Layout,
-    /// The places, in the order in which tasks pass them.
-    places: Vec<TaskState>,
+    /// The places, in the order in which jobs pass them.
+    places: Vec<Place>,
     /// The numbers that have not been listed yet.
     numbers: Range<u64>,
     only: Option<BTreeSet<u64>>,
@@ -66,15 +66,15 @@ pub(crate) struct Scan<'a> {
     workers: Option<Vec<String>>,
     /// Whether the queue has changed during a pass, and the server can report its changes.
     is_watching: bool,
-    /// The reason why a task may have been missed.
+    /// The reason why a job may have been missed.
     gap: Option<Error>,
     /// The error for a record that the client may not read.
     unreadable: Option<Error>,
 }
 
-/// The next tasks under one parent.
+/// The next jobs under one parent.
 struct ParentPage {
-    tasks: Vec<CompactId>,
+    jobs: Vec<CompactId>,
     /// The numbers that the reply covers.
     numbers: Range<u64>,
     /// The parent's stat.
@@ -83,15 +83,15 @@ struct ParentPage {
 
 /// The outcome of one pass over all parents.
 struct Page {
-    tasks: BTreeMap<TaskId, Place>,
+    jobs: BTreeMap<JobId, ListedPlace>,
     /// The numbers that every parent has been listed for.
     numbers: Range<u64>,
-    /// Whether no task can have been missed because it moved.
+    /// Whether no job can have been missed because it moved.
     is_exact: bool,
 }
 
 impl<'a> Scan<'a> {
-    pub(crate) fn new(client: &'a Client, layout: &'a Layout, places: &[TaskState]) -> Scan<'a> {
+    pub(crate) fn new(client: &'a Client, layout: &'a Layout, places: &[Place]) -> Scan<'a> {
         Scan {
             client,
             layout,
@@ -108,14 +108,14 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Lists only the tasks with these numbers.
+    /// Lists only the jobs with these numbers.
     pub(crate) fn within(self, numbers: Range<u64>) -> Scan<'a> {
         Scan { numbers, ..self }
     }
 
-    /// Lists only these tasks, and skips the pages between them.
-    pub(crate) fn among(self, tasks: impl IntoIterator<Item = TaskId>) -> Scan<'a> {
-        Scan { only: Some(tasks.into_iter().map(|task| task.sequence()).collect()), ..self }
+    /// Lists only these jobs, and skips the pages between them.
+    pub(crate) fn among(self, jobs: impl IntoIterator<Item = JobId>) -> Scan<'a> {
+        Scan { only: Some(jobs.into_iter().map(|job| job.sequence()).collect()), ..self }
     }
 
     /// Sets whether the highest ID comes first.
@@ -123,12 +123,12 @@ impl<'a> Scan<'a> {
         Scan { is_descending, ..self }
     }
 
-    /// Sets the number of tasks that one request lists.
+    /// Sets the number of jobs that one request lists.
     pub(crate) fn page_len(self, page_len: u16) -> Scan<'a> {
         Scan { page_len, ..self }
     }
 
-    /// Lets [`Scan::read`] leave out payloads and results. It must then be given adjacent tasks.
+    /// Lets [`Scan::read`] leave out payloads and results. It must then be given adjacent jobs.
     pub(crate) fn without_payloads(self) -> Scan<'a> {
         Scan { heads: Some(HeadReader::default()), ..self }
     }
@@ -144,8 +144,8 @@ impl<'a> Scan<'a> {
         self.set_workers(listed).map(drop)
     }
 
-    /// Returns the next tasks, or `None` at the end.
-    pub(crate) fn next_page(&mut self) -> SyncBoxFuture<'_, Result<Option<ListedTasks>, Error>> {
+    /// Returns the next jobs, or `None` at the end.
+    pub(crate) fn next_page(&mut self) -> SyncBoxFuture<'_, Result<Option<ListedJobs>, Error>> {
         Box::pin(async move {
             loop {
                 if !self.numbers.is_empty()
@@ -159,7 +159,7 @@ impl<'a> Scan<'a> {
                     return Ok(None);
                 }
 
-                let Page { tasks, numbers, .. } = self.list_exactly().await?;
+                let Page { jobs, numbers, .. } = self.list_exactly().await?;
                 if self.is_descending {
                     self.numbers.end = numbers.start;
                 } else {
@@ -170,7 +170,7 @@ impl<'a> Scan<'a> {
                     numbers.contains(&number) && self.only.iter().all(|only| only.contains(&number))
                 };
                 let mut page: Vec<_> =
-                    tasks.into_iter().filter(|(task, _)| is_wanted(task.sequence())).collect();
+                    jobs.into_iter().filter(|(job, _)| is_wanted(job.sequence())).collect();
                 if self.is_descending {
                     page.reverse();
                 }
@@ -181,12 +181,12 @@ impl<'a> Scan<'a> {
         })
     }
 
-    /// Reads listed tasks, and follows those that have moved. Leaves out the tasks that have been
+    /// Reads listed jobs, and follows those that have moved. Leaves out the jobs that have been
     /// deleted, that have left the scan's places or that the client may not read.
     pub(crate) fn read<'f>(
         &'f mut self,
-        listed: &'f [(TaskId, Place)],
-    ) -> SyncBoxFuture<'f, Result<Vec<(TaskId, Location)>, Error>> {
+        listed: &'f [(JobId, ListedPlace)],
+    ) -> SyncBoxFuture<'f, Result<Vec<(JobId, Location)>, Error>> {
         Box::pin(async move {
             let mut found = Vec::with_capacity(listed.len());
             let mut moved = self.read_in_place(listed, &mut found).await?;
@@ -194,7 +194,7 @@ impl<'a> Scan<'a> {
                 if moved.is_empty() {
                     break;
                 }
-                // One listing takes fewer requests than a search for each task.
+                // One listing takes fewer requests than a search for each job.
                 let mut scan = Scan::new(self.client, self.layout, &self.places).among(moved);
                 scan.workers = self.workers.clone();
                 scan.is_watching = self.is_watching;
@@ -204,9 +204,9 @@ impl<'a> Scan<'a> {
                 }
                 self.gap = self.gap.take().or(scan.gap);
             }
-            for task in moved {
-                let located = self.retry(|| locate(self.client, self.layout, &task)).await;
-                found.extend(self.skip_unreadable(located)?.flatten().map(|at| (task, at)));
+            for job in moved {
+                let located = self.retry(|| locate(self.client, self.layout, &job)).await;
+                found.extend(self.skip_unreadable(located)?.flatten().map(|at| (job, at)));
             }
             found.sort_by(|(left, _), (right, _)| left.cmp(right));
             if self.is_descending {
@@ -216,13 +216,13 @@ impl<'a> Scan<'a> {
         })
     }
 
-    /// Reads and decodes listed tasks like [`Scan::read`].
-    pub(crate) async fn read_tasks(
+    /// Reads and decodes listed jobs like [`Scan::read`].
+    pub(crate) async fn read_jobs(
         &mut self,
-        listed: &[(TaskId, Place)],
-    ) -> Result<Vec<FoundTask>, Error> {
+        listed: &[(JobId, ListedPlace)],
+    ) -> Result<Vec<FoundJob>, Error> {
         let found = self.read(listed).await?.into_iter().map(|(id, found)| found.decode(id));
-        Ok(found.filter(|task| !task.is_deleted()).collect())
+        Ok(found.filter(|job| !job.is_deleted()).collect())
     }
 
     /// Returns the error for a record that [`Scan::read`] has left out because of its ACL.
@@ -234,44 +234,44 @@ impl<'a> Scan<'a> {
     ///
     /// # Errors
     /// Returns `NO_AUTH` if the client may not list a parent. Returns `CONNECTION_LOSS`, so that
-    /// the caller retries, if a task may have been missed while it moved.
+    /// the caller retries, if a job may have been missed while it moved.
     pub(crate) fn finish(self) -> Result<(), Error> {
         self.gap.map_or(Ok(()), Err)
     }
 
-    /// Adds the records that are still in their place to `found`, and returns the tasks that may
+    /// Adds the records that are still in their place to `found`, and returns the jobs that may
     /// have moved to another place of the scan.
     async fn read_in_place(
         &mut self,
-        listed: &[(TaskId, Place)],
-        found: &mut Vec<(TaskId, Location)>,
-    ) -> Result<Vec<TaskId>, Error> {
+        listed: &[(JobId, ListedPlace)],
+        found: &mut Vec<(JobId, Location)>,
+    ) -> Result<Vec<JobId>, Error> {
         let reads = match &self.heads {
             Some(heads) => self.read_heads(heads, listed).await,
             None => self.read_records(listed).await,
         };
         let mut moved = Vec::new();
-        for ((task, place), read) in listed.iter().cloned().zip(reads) {
+        for ((job, place), read) in listed.iter().cloned().zip(reads) {
             match self.skip_unreadable(none_if_missing(read))? {
-                Some(Some((data, stat))) => found.push((task, Location::new(place, data, stat))),
-                Some(None) if place.0 != Done && self.places.len() > 1 => moved.push(task),
+                Some(Some((data, stat))) => found.push((job, Location::new(place, data, stat))),
+                Some(None) if place.0 != Done && self.places.len() > 1 => moved.push(job),
                 _ => {}
             }
         }
         Ok(moved)
     }
 
-    async fn read_records(&self, listed: &[(TaskId, Place)]) -> Vec<Read> {
+    async fn read_records(&self, listed: &[(JobId, ListedPlace)]) -> Vec<Read> {
         let read = |index: usize| {
-            let (task, (place, worker)) = &listed[index];
-            let path = FoundTask::path_of(self.layout, task, *place, worker);
+            let (job, (place, worker)) = &listed[index];
+            let path = FoundJob::path_of(self.layout, job, *place, worker);
             self.retry(move || bulk::get(self.client, &path))
         };
         let reads = stream::iter(0..listed.len()).map(read);
         reads.buffered(window(self.client, MAX_IN_FLIGHT)).collect().await
     }
 
-    async fn read_heads(&self, heads: &HeadReader, listed: &[(TaskId, Place)]) -> Vec<Read> {
+    async fn read_heads(&self, heads: &HeadReader, listed: &[(JobId, ListedPlace)]) -> Vec<Read> {
         let mut groups = BTreeMap::<String, Vec<usize>>::new();
         for (index, (_, place)) in listed.iter().enumerate() {
             groups.entry(self.parent(place)).or_default().push(index);
@@ -287,7 +287,7 @@ impl<'a> Scan<'a> {
         reads.into_iter().map(|(_, read)| read).collect()
     }
 
-    fn parent(&self, (place, worker): &Place) -> String {
+    fn parent(&self, (place, worker): &ListedPlace) -> String {
         match place {
             Assigned => self.layout.assignments(worker),
             _ => place.parent(self.layout),
@@ -322,7 +322,7 @@ impl<'a> Scan<'a> {
     /// Returns `false` for Apache ZooKeeper before 3.6, where the client emulates persistent
     /// watches with events that can be late. `multiRead` came with the same release.
     async fn has_persistent_watches(&self) -> Result<bool, Error> {
-        let read = || self.client.multi_read(vec![ReadOp::GetData { path: self.layout.tasks() }]);
+        let read = || self.client.multi_read(vec![ReadOp::GetData { path: self.layout.jobs() }]);
         match self.retry(read).await {
             Err(error) if error.is(Unimplemented) => Ok(false),
             read => read.map(|_| true),
@@ -341,23 +341,23 @@ impl<'a> Scan<'a> {
         let mut states = client.states();
         states.mark_unchanged();
         let watch = (can_return && self.is_watching)
-            .then(|| client.add_watch(&layout.tasks(), AddWatchMode::PersistentRecursive));
-        let before = can_return.then(|| client.exists(&layout.tasks()));
+            .then(|| client.add_watch(&layout.jobs(), AddWatchMode::PersistentRecursive));
+        let before = can_return.then(|| client.exists(&layout.jobs()));
         let workers = has_workers.then(|| client.get_children(&layout.assign()));
 
         let parents = self.parents();
         let listings = stream::iter(0..parents.len()).map(|at| self.list_parent(&parents[at]));
         let listings: Vec<_> = listings.buffered(window(client, MAX_IN_FLIGHT)).collect().await;
         let mut page =
-            Page { tasks: BTreeMap::new(), numbers: self.numbers.clone(), is_exact: true };
+            Page { jobs: BTreeMap::new(), numbers: self.numbers.clone(), is_exact: true };
         let mut after = Stat::default();
         for (place, listed) in parents.into_iter().zip(listings) {
-            let Some(ParentPage { tasks, numbers, stat }) = self.skip_unlisted(listed)? else {
+            let Some(ParentPage { jobs, numbers, stat }) = self.skip_unlisted(listed)? else {
                 continue;
             };
             // The page is only complete for the numbers that every listing covers.
             page.numbers = page.numbers.start.max(numbers.start)..page.numbers.end.min(numbers.end);
-            page.tasks.extend(tasks.into_iter().map(|task| (task.expand(), place.clone())));
+            page.jobs.extend(jobs.into_iter().map(|job| (job.expand(), place.clone())));
             after = stat;
         }
 
@@ -372,8 +372,8 @@ impl<'a> Scan<'a> {
         let Some(mut watch) = self.skip_unlisted(watch.await)? else { return Ok(page) };
         while let Some(event) = watch.try_next() {
             match layout.parse_path(&event.path) {
-                Some(QueueNode::Task(task)) => {
-                    page.tasks.entry(task).or_insert((Waiting, String::new()));
+                Some(QueueNode::Job(job)) => {
+                    page.jobs.entry(job).or_insert((Waiting, String::new()));
                 }
                 // The watch has overflowed, or the queue has been deleted.
                 _ => page.is_exact = false,
@@ -386,15 +386,15 @@ impl<'a> Scan<'a> {
 
     /// Returns the parents in the order of a pass. `tasks` comes last, so that its stat shows
     /// whether it has changed meanwhile.
-    fn parents(&self) -> Vec<Place> {
+    fn parents(&self) -> Vec<ListedPlace> {
         let assigned = self.workers.iter().flatten().map(|worker| (Assigned, worker.clone()));
         let finished = self.places.iter().filter(|place| !matches!(place, Waiting | Assigned));
         let waiting = self.places.iter().filter(|place| **place == Waiting);
         assigned.chain(finished.chain(waiting).map(|place| (*place, String::new()))).collect()
     }
 
-    /// Lists the next tasks under one parent with one request.
-    async fn list_parent(&self, place: &Place) -> Result<ParentPage, Error> {
+    /// Lists the next jobs under one parent with one request.
+    async fn list_parent(&self, place: &ListedPlace) -> Result<ParentPage, Error> {
         let parent = self.parent(place);
         let Range { start, end } = self.numbers;
         let page_len = u16::try_from(end - start).unwrap_or(u16::MAX).min(self.page_len);
@@ -403,18 +403,18 @@ impl<'a> Scan<'a> {
         } else {
             Listing::ascending(parent, page_len).starting_at(start)
         };
-        let mut tasks = Vec::new();
+        let mut jobs = Vec::new();
         while let Some(page) = listing.next(self.client).await? {
-            tasks.extend(page);
-            if let Some(last) = tasks.last()
+            jobs.extend(page);
+            if let Some(last) = jobs.last()
                 && listing.needs_request()
             {
                 let last = last.expand().sequence().clamp(start, end - 1);
                 let covered = if self.is_descending { last..end } else { start..last + 1 };
-                return Ok(ParentPage { tasks, numbers: covered, stat: *listing.stat() });
+                return Ok(ParentPage { jobs, numbers: covered, stat: *listing.stat() });
             }
         }
-        Ok(ParentPage { tasks, numbers: start..end, stat: *listing.stat() })
+        Ok(ParentPage { jobs, numbers: start..end, stat: *listing.stat() })
     }
 
     /// Stores a listing of the workers' parents, and returns `true` if it has no new one.

@@ -1,4 +1,4 @@
-//! Reads, through a client, the facts from which the model derives the state of a task and the
+//! Reads, through a client, the facts from which the model derives the state of a job and the
 //! reason why it is waiting.
 
 mod counts;
@@ -26,7 +26,7 @@ use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::tasks::layout::{Layout, RecordKind};
 use crate::tasks::model::offers::RECORD_DELAY;
 use crate::tasks::model::state::{Facts, Holder, Inputs, Standing, classify};
-use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::task::{FoundJob, Place};
 use crate::tasks::model::waiting::{
     MAX_WORKERS_READ, RegisteredWorker, Restrictions, WaitReason, Workforce, explain,
 };
@@ -35,49 +35,49 @@ use crate::tasks::operations::controls::read_control;
 use crate::tasks::operations::locate::locate;
 use crate::tasks::operations::succession::followed;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::function_control::FunctionControl;
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{Cause, TaskHead, TaskId, worker_head};
+use crate::tasks::record::task_control::TaskControl;
+use crate::tasks::record::{Cause, JobHead, JobId, worker_head};
 
 /// The maximum number of records that are read concurrently.
 pub(crate) const MAX_IN_FLIGHT: usize = 64;
 /// The longest time for which one reader waits for the start records of ordinary assignments.
 const START_PATIENCE: Duration = Duration::from_millis(100);
 
-/// The state of a task and its most recent failure.
+/// The state of a job and its most recent failure.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TaskStatus {
-    /// The ID of the task.
-    pub task: TaskId,
-    /// The current state of the task.
-    pub state: TaskState,
+pub struct JobStatus {
+    /// The ID of the job.
+    pub job: JobId,
+    /// The current state of the job.
+    pub state: Place,
     /// The attempt number, starting at 1, or 0 if unknown. It refers to the next attempt of a
-    /// waiting task, the current attempt of an assigned task, and the last attempt of a finished
-    /// task.
+    /// waiting job, the current attempt of an assigned job, and the last attempt of a finished
+    /// job.
     pub attempt: u32,
-    /// The ID of the worker that holds or finished the task. Empty if there is none.
+    /// The ID of the worker that holds or finished the job. Empty if there is none.
     pub worker: String,
-    /// The cause and reason of the dead letter. For an unfinished task, this describes the failure
+    /// The cause and reason of the dead letter. For an unfinished job, this describes the failure
     /// of the previous attempt.
     pub setback: Option<(Cause, String)>,
-    /// A description of why a waiting task has not been assigned. For example, an input is not
-    /// done, the task is not due, the queue is paused, or its limit is reached, or no worker can
-    /// run it. Empty if the task is only waiting for its turn. For an assigned task, this is empty
-    /// while the worker is running the task.
+    /// A description of why a waiting job has not been assigned. For example, an input is not
+    /// done, the job is not due, the queue is paused, or its limit is reached, or no worker can
+    /// run it. Empty if the job is only waiting for its turn. For an assigned job, this is empty
+    /// while the worker is running the job.
     pub waits_for: String,
 }
 
-impl TaskStatus {
-    pub(crate) fn new(found: FoundTask, wait: Option<WaitReason>) -> TaskStatus {
+impl JobStatus {
+    pub(crate) fn new(found: FoundJob, wait: Option<WaitReason>) -> JobStatus {
         let state = found.state();
-        let FoundTask { id: task, worker, head, .. } = found;
+        let FoundJob { id: job, worker, head, .. } = found;
         let setback = head.history.last_failure.map(|last| (last.cause, last.reason));
         let waits_for = WaitReason::obstacle(wait);
-        TaskStatus { task, state, attempt: head.attempt, worker, setback, waits_for }
+        JobStatus { job, state, attempt: head.attempt, worker, setback, waits_for }
     }
 }
 
-/// The worker that a session has last found able to run each function. Programs poll the status of
+/// The worker that a session has last found able to run each task. Programs poll the status of
 /// a job, and in a routed fleet most other workers cannot run it.
 #[derive(Default)]
 struct CapableWorkers(Mutex<HashMap<String, String>>);
@@ -88,7 +88,7 @@ impl CapableWorkers {
     }
 }
 
-/// Finds tasks and their states.
+/// Finds jobs and their states.
 ///
 /// Every method retries after a disconnect. It fails if the session ends or the server rejects a
 /// request. The reads are not one snapshot.
@@ -108,94 +108,94 @@ impl StateReader {
         }
     }
 
-    /// Finds a task, or returns `None` if it does not exist.
-    pub(crate) async fn find(&self, id: &TaskId) -> Result<Option<FoundTask>, Error> {
+    /// Finds a job, or returns `None` if it does not exist.
+    pub(crate) async fn find(&self, id: &JobId) -> Result<Option<FoundJob>, Error> {
         let location = retry_on_disconnect(&self.client, || locate(&self.client, &self.layout, id));
         let found = location.await?.map(|location| location.decode(id.clone()));
         Ok(found.filter(|found| !found.is_deleted()))
     }
 
-    /// Pairs each task with its state. The facts about all of them are read concurrently.
+    /// Pairs each job with its state. The facts about all of them are read concurrently.
     pub(crate) fn classify(
         &self,
-        tasks: Vec<FoundTask>,
-    ) -> SyncBoxFuture<'_, Result<Vec<(FoundTask, Standing)>, Error>> {
+        jobs: Vec<FoundJob>,
+    ) -> SyncBoxFuture<'_, Result<Vec<(FoundJob, Standing)>, Error>> {
         Box::pin(async move {
-            let assigned = tasks.iter().filter(|task| task.place == TaskState::Assigned);
-            let workers: BTreeSet<_> = assigned.map(|task| task.worker.clone()).collect();
+            let assigned = jobs.iter().filter(|job| job.place == Place::Assigned);
+            let workers: BTreeSet<_> = assigned.map(|job| job.worker.clone()).collect();
             let holders =
-                try_join_all(workers.iter().map(|worker| self.read_holder(worker, &tasks))).await?;
+                try_join_all(workers.iter().map(|worker| self.read_holder(worker, &jobs))).await?;
             let holders: HashMap<_, _> = workers.iter().zip(holders).collect();
             let assigned = OnceCell::new();
-            let inputs = tasks.iter().map(|task| self.read_inputs(task, 1, &assigned));
+            let inputs = jobs.iter().map(|job| self.read_inputs(job, 1, &assigned));
             let inputs = try_join_all(inputs).await?;
             let now_ms = now(&self.client);
-            let with_standing = |(task, inputs): (FoundTask, Inputs)| {
-                let holder = holders.get(&task.worker);
-                let standing = classify(&task, &Facts { now_ms, inputs, holder });
-                (task, standing)
+            let with_standing = |(job, inputs): (FoundJob, Inputs)| {
+                let holder = holders.get(&job.worker);
+                let standing = classify(&job, &Facts { now_ms, inputs, holder });
+                (job, standing)
             };
-            Ok(tasks.into_iter().zip(inputs).map(with_standing).collect())
+            Ok(jobs.into_iter().zip(inputs).map(with_standing).collect())
         })
     }
 
-    /// Returns the state of one task, after reading all of its inputs.
-    pub(crate) async fn standing(&self, task: &FoundTask) -> Result<Standing, Error> {
-        let holder = match task.place {
-            TaskState::Assigned => {
-                Some(self.read_holder(&task.worker, std::slice::from_ref(task)).await?)
+    /// Returns the state of one job, after reading all of its inputs.
+    pub(crate) async fn standing(&self, job: &FoundJob) -> Result<Standing, Error> {
+        let holder = match job.place {
+            Place::Assigned => {
+                Some(self.read_holder(&job.worker, std::slice::from_ref(job)).await?)
             }
             _ => None,
         };
-        let inputs = self.read_inputs(task, usize::MAX, &OnceCell::new()).await?;
-        Ok(classify(task, &Facts { now_ms: now(&self.client), inputs, holder: holder.as_ref() }))
+        let inputs = self.read_inputs(job, usize::MAX, &OnceCell::new()).await?;
+        Ok(classify(job, &Facts { now_ms: now(&self.client), inputs, holder: holder.as_ref() }))
     }
 
-    /// Returns the state of a task, and why it is not running.
+    /// Returns the state of a job, and why it is not running.
     pub(crate) fn explain<'a>(
         &'a self,
-        task: &'a FoundTask,
+        job: &'a FoundJob,
     ) -> SyncBoxFuture<'a, Result<(Standing, Option<WaitReason>), Error>> {
         Box::pin(async move {
-            let standing = self.standing(task).await?;
-            let read = || followed(&self.client, &self.layout, task.head.scheduling.follows);
+            let standing = self.standing(job).await?;
+            let read = || followed(&self.client, &self.layout, job.head.scheduling.follows);
             if let Standing::Due { .. } = standing
                 && let Some(other) = retry_on_disconnect(&self.client, read).await?
             {
-                return Ok((standing, Some(WaitReason::follows(&other.task, &other.worker))));
+                return Ok((standing, Some(WaitReason::follows(&other.job, &other.worker))));
             }
             let (workforce, restrictions) = match standing {
                 Standing::Due { .. } => {
-                    let function = task.head.options.needs.function();
-                    let read = || read_control(&self.client, &self.layout, function);
+                    let task = job.head.options.needs.task();
+                    let read = || read_control(&self.client, &self.layout, task);
                     let control = retry_on_disconnect(&self.client, read);
                     let (workforce, control) =
-                        try_join(self.workforce(Some(&task.head)), control).await?;
-                    let read = || self.read_restrictions(task, control.clone(), &workforce);
+                        try_join(self.workforce(Some(&job.head)), control).await?;
+                    let read = || self.read_restrictions(job, control.clone(), &workforce);
                     let restrictions = retry_on_disconnect(&self.client, read).await?;
                     (workforce, restrictions)
                 }
                 _ => Default::default(),
             };
-            Ok((standing, explain(task, standing, &workforce, &restrictions)))
+            Ok((standing, explain(job, standing, &workforce, &restrictions)))
         })
     }
 
-    /// Reads the results that a waiting task awaits, until one is missing. The batches start with
+    /// Reads the results that a waiting job awaits, until one is missing. The batches start with
     /// `batch_len` inputs, and double in size.
     async fn read_inputs(
         &self,
-        task: &FoundTask,
+        job: &FoundJob,
         mut batch_len: usize,
         assigned: &OnceCell<HashSet<String>>,
     ) -> Result<Inputs, Error> {
         let mut inputs = Inputs::default();
-        let is_waiting = task.place == TaskState::Waiting;
-        let mut awaited = if is_waiting { task.head.awaited() } else { Vec::new() };
+        let is_waiting = job.place == Place::Waiting;
+        let mut awaited = if is_waiting { job.head.awaited() } else { Vec::new() };
         while inputs.pending.is_none() && !awaited.is_empty() {
             // The newest inputs tend to finish last.
             let batch = awaited.split_off(awaited.len().saturating_sub(batch_len));
-            let links = &task.head.options.links;
+            let links = &job.head.options.links;
             let mut may_have_failed = Vec::new();
             let mut may_have_expired = Vec::new();
             for (input, result) in batch.iter().zip(self.stats(&batch, RecordKind::Done).await?) {
@@ -222,34 +222,34 @@ impl StateReader {
 
     async fn stats(
         &self,
-        tasks: &[CompactId],
+        jobs: &[CompactId],
         kind: RecordKind,
     ) -> Result<Vec<Option<Stat>>, Error> {
         let StateReader { client, layout, .. } = self;
-        let paths = || tasks.iter().map(|task| kind.path(layout, &task.expand())).collect();
+        let paths = || jobs.iter().map(|job| kind.path(layout, &job.expand())).collect();
         retry_on_disconnect(client, || read_all(client, paths(), |path| stat_of(client, &path)))
             .await
     }
 
-    /// Returns for each of `tasks`, which have no results, whether it has no other record either.
-    /// `assigned` caches the IDs of the assigned tasks.
+    /// Returns for each of `jobs`, which have no results, whether it has no other record either.
+    /// `assigned` caches the IDs of the assigned jobs.
     async fn are_deleted(
         &self,
-        tasks: &[CompactId],
+        jobs: &[CompactId],
         assigned: &OnceCell<HashSet<String>>,
     ) -> Result<Vec<bool>, Error> {
         let StateReader { client, layout, .. } = self;
-        let tasks: Vec<_> = tasks.iter().map(|task| task.expand()).collect();
-        let paths = tasks.iter().flat_map(|task| [layout.task(task), layout.dead_letter(task)]);
+        let jobs: Vec<_> = jobs.iter().map(|job| job.expand()).collect();
+        let paths = jobs.iter().flat_map(|job| [layout.job(job), layout.dead_letter(job)]);
         let stats = read_all(client, paths.collect(), |path| stat_of(client, &path)).await?;
-        let mut are_deleted = Vec::with_capacity(tasks.len());
-        for (task, stats) in tasks.iter().zip(stats.chunks(2)) {
+        let mut are_deleted = Vec::with_capacity(jobs.len());
+        for (job, stats) in jobs.iter().zip(stats.chunks(2)) {
             are_deleted.push(
                 stats.iter().all(Option::is_none)
                     && !assigned
                         .get_or_try_init(|| self.list_assigned())
                         .await?
-                        .contains(task.as_str()),
+                        .contains(job.as_str()),
             );
         }
         Ok(are_deleted)
@@ -261,15 +261,15 @@ impl StateReader {
         let (workers, _) = list(layout.assign()).await?.unwrap_or_default();
         let paths = workers.iter().map(|worker| layout.assignments(worker)).collect();
         let lists = read_all(client, paths, list).await?;
-        Ok(lists.into_iter().flatten().flat_map(|(tasks, _)| tasks).collect())
+        Ok(lists.into_iter().flatten().flat_map(|(jobs, _)| jobs).collect())
     }
 
     /// Reads the facts about a worker.
     ///
     /// The handler of an ordinary assignment runs for a moment before its start is recorded. A
-    /// caller that has heard from the handler expects the task to be running, so this method gives
-    /// the record a little time to cover the worker's `tasks`.
-    async fn read_holder(&self, worker: &str, tasks: &[FoundTask]) -> Result<Holder, Error> {
+    /// caller that has heard from the handler expects the job to be running, so this method gives
+    /// the record a little time to cover the worker's `jobs`.
+    async fn read_holder(&self, worker: &str, jobs: &[FoundJob]) -> Result<Holder, Error> {
         let StateReader { client, layout, patience_ends } = self;
         let read = || async {
             let registration = stat_of(client, &layout.worker(worker));
@@ -279,13 +279,11 @@ impl StateReader {
         };
         loop {
             let holder = retry_on_disconnect(client, read).await?;
-            let may_be_running = |task: &FoundTask| {
-                let is_held = task.place == TaskState::Assigned && task.worker == worker;
-                is_held
-                    && task.head.is_ordinary()
-                    && !holder.starts.covers(&task.id, task.stat.czxid)
+            let may_be_running = |job: &FoundJob| {
+                let is_held = job.place == Place::Assigned && job.worker == worker;
+                is_held && job.head.is_ordinary() && !holder.starts.covers(&job.id, job.stat.czxid)
             };
-            if !tasks.iter().any(may_be_running)
+            if !jobs.iter().any(may_be_running)
                 || *patience_ends.get_or_init(|| Instant::now() + START_PATIENCE) <= Instant::now()
             {
                 return Ok(holder);
@@ -294,15 +292,15 @@ impl StateReader {
         }
     }
 
-    /// Returns the queue's workers, and whether anything keeps them from receiving tasks.
+    /// Returns the queue's workers, and whether anything keeps them from receiving jobs.
     ///
-    /// If the workers only matter for one `task`, and one of them can receive it, the others may be
-    /// left out. Only the workers that can run `task` are checked for a pause, until one has none.
-    pub(crate) async fn workforce(&self, task: Option<&TaskHead>) -> Result<Workforce, Error> {
-        retry_on_disconnect(&self.client, || self.read_workforce(task)).await
+    /// If the workers only matter for one `job`, and one of them can receive it, the others may be
+    /// left out. Only the workers that can run `job` are checked for a pause, until one has none.
+    pub(crate) async fn workforce(&self, job: Option<&JobHead>) -> Result<Workforce, Error> {
+        retry_on_disconnect(&self.client, || self.read_workforce(job)).await
     }
 
-    async fn read_workforce(&self, task: Option<&TaskHead>) -> Result<Workforce, Error> {
+    async fn read_workforce(&self, job: Option<&JobHead>) -> Result<Workforce, Error> {
         let StateReader { client, layout, .. } = self;
         let paused = client.exists(&layout.paused());
         let masters = client.exists(&layout.master());
@@ -311,12 +309,12 @@ impl StateReader {
         let has_master = masters.await?.is_some_and(|stat| stat.num_children > 0);
         let mut ids = none_if_missing(ids.await)?.unwrap_or_default().0;
 
-        // The worker that could last run the function is read first and alone, because it usually
+        // The worker that could last run the task is read first and alone, because it usually
         // makes reading the others unnecessary.
         let capable = client.session_local::<CapableWorkers>();
-        let function = task.map_or("", |task| task.options.needs.function());
+        let task = job.map_or("", |job| job.options.needs.task());
         ids.sort_unstable();
-        if let Some(Ok(at)) = capable.lock().get(function).map(|id| ids.binary_search(id)) {
+        if let Some(Ok(at)) = capable.lock().get(task).map(|id| ids.binary_search(id)) {
             ids.swap(0, at);
         }
 
@@ -329,8 +327,7 @@ impl StateReader {
             for (id, read) in batch.iter().zip(heads.read(client, &layout.workers(), batch).await) {
                 let head = none_if_unreadable(read)?.and_then(|(data, _)| worker_head(&data));
                 let Some(head) = head else { continue };
-                let can_run =
-                    task.is_some_and(|task| task.options.needs.are_met_by(&head.abilities));
+                let can_run = job.is_some_and(|job| job.options.needs.are_met_by(&head.abilities));
                 let mut is_paused = false;
                 if !is_served && can_run {
                     let marker =
@@ -338,7 +335,7 @@ impl StateReader {
                     is_paused = marker.flatten().is_some();
                     is_served = !is_paused && head.capacity > 0;
                     if is_served {
-                        capable.lock().insert(function.to_owned(), (*id).to_owned());
+                        capable.lock().insert(task.to_owned(), (*id).to_owned());
                     }
                 }
                 workers.push(RegisteredWorker {
@@ -348,7 +345,7 @@ impl StateReader {
                     assigned: 0,
                 });
             }
-            if is_served && has_master && task.is_some_and(|task| !task.depends_on_handlers()) {
+            if is_served && has_master && job.is_some_and(|job| !job.depends_on_handlers()) {
                 break;
             }
         }
@@ -358,12 +355,12 @@ impl StateReader {
 
     async fn read_restrictions(
         &self,
-        task: &FoundTask,
-        control: FunctionControl,
+        job: &FoundJob,
+        control: TaskControl,
         workforce: &Workforce,
     ) -> Result<Restrictions, Error> {
         let StateReader { client, layout, .. } = self;
-        let limits = Restrictions::limits(&task.head, &control);
+        let limits = Restrictions::limits(&job.head, &control);
         let mut restrictions = Restrictions { control, ..Restrictions::default() };
         for (usage, limit) in restrictions.usage.iter_mut().zip(limits) {
             if let Some(limit) = limit {

@@ -1,7 +1,7 @@
-//! Task submission with pipelined requests and recovery from lost replies.
+//! Job submission with pipelined requests and recovery from lost replies.
 //!
 //! A submission reads its keys, and decides what to do about those that are in use (`reuse`). It
-//! then creates its tasks, several in each multi. Every task carries a unique submission ID, and
+//! then creates its jobs, several in each multi. Every job carries a unique submission ID, and
 //! every multi writes a marker (`marker`). If a reply is lost, these show what became of the
 //! request (`recovery`), in a new session if necessary. The rows of an outbox need no recovery,
 //! because their receipts show that.
@@ -40,7 +40,7 @@ use pinfold_client::ErrorCode::ConnectionLoss;
 use pinfold_client::{Client, Error, Outcome};
 use recovery::{Recovery, RequestFate};
 use request::SentRequest;
-pub(crate) use request::created_task;
+pub(crate) use request::created_job;
 pub(crate) use reuse::is_first_attempt;
 use reuse::{Duplicate, Holder, Replacement, Resolution};
 pub(crate) use search::{find, find_by_receipt};
@@ -57,76 +57,76 @@ use crate::tasks::model::options::key_policy::KeyPolicy;
 use crate::tasks::operations::row_receipts::RowReceipts;
 use crate::tasks::operations::scan::MAX_RETRY_DELAY;
 use crate::tasks::record::call_receipt::parent_of;
-use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::record::{JobHead, JobId};
 
-/// The maximum number of tasks that one request creates.
-const MAX_TASKS_PER_REQUEST: usize = 64;
+/// The maximum number of jobs that one request creates.
+const MAX_JOBS_PER_REQUEST: usize = 64;
 /// The number of guarded keys at which a submission writes them before it examines further ones.
 const MAX_KEYS_PER_STEP: usize = 512;
 /// The approximate number of requests in flight while one key is examined.
 const REQUESTS_PER_KEY: usize = 8;
 
-/// The task that a submission has returned.
+/// The job that a submission has returned.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct SubmittedTask {
-    /// The ID of the task.
-    pub id: TaskId,
-    /// Whether the submission has found or replaced the task, instead of creating it.
+pub struct SubmittedJob {
+    /// The ID of the job.
+    pub id: JobId,
+    /// Whether the submission has found or replaced the job, instead of creating it.
     pub existed: bool,
 }
 
-impl SubmittedTask {
-    pub(crate) fn created(id: TaskId) -> SubmittedTask {
-        SubmittedTask { id, existed: false }
+impl SubmittedJob {
+    pub(crate) fn created(id: JobId) -> SubmittedJob {
+        SubmittedJob { id, existed: false }
     }
 
-    pub(crate) fn found(id: TaskId) -> SubmittedTask {
-        SubmittedTask { id, existed: true }
+    pub(crate) fn found(id: JobId) -> SubmittedJob {
+        SubmittedJob { id, existed: true }
     }
 
-    pub(crate) fn ids(tasks: Vec<SubmittedTask>) -> Vec<TaskId> {
-        tasks.into_iter().map(|task| task.id).collect()
+    pub(crate) fn ids(jobs: Vec<SubmittedJob>) -> Vec<JobId> {
+        jobs.into_iter().map(|job| job.id).collect()
     }
 }
 
-/// A task whose key is also that of an earlier task of the batch.
+/// A job whose key is also that of an earlier job of the batch.
 struct Repeat {
     index: usize,
-    /// The index of the first task with the key.
+    /// The index of the first job with the key.
     first: usize,
 }
 
-/// The state of one batch of tasks that is being submitted. Tasks are named by their index.
+/// The state of one batch of jobs that is being submitted. Jobs are named by their index.
 pub(crate) struct Submission<'a> {
     client: Client,
     layout: &'a Layout,
     sequencer: &'a Sequencer,
-    /// The header and payload of each task. The header contains the submission ID.
-    items: Vec<(TaskHead, Bytes)>,
-    /// The key policy of each task. If it is empty, all tasks have the default policy.
+    /// The header and payload of each job. The header contains the submission ID.
+    items: Vec<(JobHead, Bytes)>,
+    /// The key policy of each job. If it is empty, all jobs have the default policy.
     policies: Vec<KeyPolicy>,
-    tasks: Vec<Option<SubmittedTask>>,
-    /// The tasks that still have to be created.
+    jobs: Vec<Option<SubmittedJob>>,
+    /// The jobs that still have to be created.
     todo: BTreeSet<usize>,
     /// Those of them whose key has to be read first.
     unread_keys: Vec<usize>,
     /// Those of them that take over an existing key.
     takeovers: BTreeMap<usize, GuardedKey>,
-    /// The tasks whose key is in use.
+    /// The jobs whose key is in use.
     duplicates: VecDeque<usize>,
     /// The holder of each such key, when the key was first read.
     first_holders: BTreeMap<usize, OnceLock<Holder>>,
     repeats: Vec<Repeat>,
     replacements: BTreeMap<usize, Replacement>,
     row_receipts: RowReceipts,
-    /// The tasks that exist because of their key, and whose rows still need receipts.
+    /// The jobs that exist because of their key, and whose rows still need receipts.
     adopted: Vec<usize>,
     /// The requests whose reply was lost.
     lost: Vec<SentRequest>,
-    /// How many of the tasks in `todo` the queue's quota has room for, as far as it is known.
+    /// How many of the jobs in `todo` the queue's quota has room for, as far as it is known.
     admitted: usize,
-    /// The maximum number of tasks in one request. It shrinks when the servers are nearly full.
+    /// The maximum number of jobs in one request. It shrinks when the servers are nearly full.
     max_request_len: usize,
     /// The limit on the backlog. It is 0 if there is none, and once the batch has been admitted.
     max_waiting: u64,
@@ -138,7 +138,7 @@ pub(crate) struct Submission<'a> {
     guards_keys: bool,
     /// The highest allowed sequence number.
     last: u64,
-    /// Whether this submission may have created or replaced a task.
+    /// Whether this submission may have created or replaced a job.
     has_written: bool,
     /// Whether the replies are awaited [`undriven`](crate::base::driven::undriven).
     has_undriven_replies: bool,
@@ -149,9 +149,9 @@ impl<'a> Submission<'a> {
         client: &Client,
         layout: &'a Layout,
         sequencer: &'a Sequencer,
-        mut items: Vec<(TaskHead, Bytes)>,
+        mut items: Vec<(JobHead, Bytes)>,
     ) -> Result<Submission<'a>, Error> {
-        // All tasks in the batch share this prefix. The index makes each submission ID unique.
+        // All jobs in the batch share this prefix. The index makes each submission ID unique.
         let guid = unique_id(client);
         let count = items.len();
         for (index, (head, payload)) in items.iter_mut().enumerate() {
@@ -160,11 +160,11 @@ impl<'a> Submission<'a> {
                 Some(_) => format!("{}/{guid}-{index}", head.id),
                 None => format!("{guid}-{index}"),
             };
-            // If the servers' time is unknown, readers use the creation time of the task's znode.
+            // If the servers' time is unknown, readers use the creation time of the job's znode.
             head.history.submitted_ms = client.server_ms().unwrap_or(0);
         }
 
-        // Only the first task with each key is sent. `run` gives its ID to the others.
+        // Only the first job with each key is sent. `run` gives its ID to the others.
         let mut todo = BTreeSet::new();
         let mut unread_keys = Vec::new();
         let mut repeats = Vec::new();
@@ -185,7 +185,7 @@ impl<'a> Submission<'a> {
             client: client.clone(),
             layout,
             sequencer,
-            tasks: vec![None; items.len()],
+            jobs: vec![None; items.len()],
             items,
             policies: Vec::new(),
             todo,
@@ -199,7 +199,7 @@ impl<'a> Submission<'a> {
             adopted: Vec::new(),
             lost: Vec::new(),
             admitted: 0,
-            max_request_len: MAX_TASKS_PER_REQUEST,
+            max_request_len: MAX_JOBS_PER_REQUEST,
             max_waiting: 0,
             checkpoint: Checkpoint::default(),
             refuted: None,
@@ -210,17 +210,17 @@ impl<'a> Submission<'a> {
         })
     }
 
-    /// Refuses the whole batch if more than `max_waiting` tasks would be waiting. 0 is no limit.
+    /// Refuses the whole batch if more than `max_waiting` jobs would be waiting. 0 is no limit.
     pub(crate) fn with_max_waiting(self, max_waiting: u64) -> Submission<'a> {
         Submission { max_waiting, ..self }
     }
 
-    /// Sets what happens to each task if its idempotence key exists.
+    /// Sets what happens to each job if its idempotence key exists.
     pub(crate) fn with_key_policies(self, policies: Vec<KeyPolicy>) -> Submission<'a> {
         Submission { policies, ..self }
     }
 
-    /// Writes receipts with the tasks, whose keys must be distinct. The submission then fails if a
+    /// Writes receipts with the jobs, whose keys must be distinct. The submission then fails if a
     /// receipt exists or a reply is lost.
     pub(crate) fn with_row_receipts(self, row_receipts: RowReceipts) -> Submission<'a> {
         Submission { row_receipts, ..self }
@@ -232,15 +232,15 @@ impl<'a> Submission<'a> {
         Submission { has_undriven_replies, ..self }
     }
 
-    /// Submits the batch and returns the tasks in the order of the payloads.
-    pub(crate) async fn run(mut self) -> Result<Vec<SubmittedTask>, Error> {
+    /// Submits the batch and returns the jobs in the order of the payloads.
+    pub(crate) async fn run(mut self) -> Result<Vec<SubmittedJob>, Error> {
         match self.submit_all().await {
             Ok(()) => {
                 for Repeat { index, first } in self.repeats {
-                    self.tasks[index] =
-                        self.tasks[first].clone().map(|task| SubmittedTask::found(task.id));
+                    self.jobs[index] =
+                        self.jobs[first].clone().map(|job| SubmittedJob::found(job.id));
                 }
-                Ok(self.tasks.into_iter().flatten().collect())
+                Ok(self.jobs.into_iter().flatten().collect())
             }
             // The error describes one request, but the caller needs the outcome of the batch.
             Err(error) if self.has_written || !self.lost.is_empty() => {
@@ -256,7 +256,7 @@ impl<'a> Submission<'a> {
         Box::pin(async move {
             let mut backoff = Backoff::with_max_delay(MAX_RETRY_DELAY);
             loop {
-                // Lost replies come first, because they determine which tasks must be sent again.
+                // Lost replies come first, because they determine which jobs must be sent again.
                 let step = if !self.lost.is_empty() {
                     if !self.row_receipts.is_empty() {
                         return Err(Error::new(ConnectionLoss, "the reply to a submit was lost"));
@@ -270,9 +270,9 @@ impl<'a> Submission<'a> {
                 {
                     Box::pin(self.resolve_keys()).await
                 } else if !self.todo.is_empty() {
-                    self.create_tasks().await
+                    self.create_jobs().await
                 } else if !self.replacements.is_empty() {
-                    Box::pin(self.replace_tasks()).await
+                    Box::pin(self.replace_jobs()).await
                 } else if !self.adopted.is_empty() {
                     Box::pin(self.write_adopted_receipts()).await
                 } else {
@@ -285,8 +285,8 @@ impl<'a> Submission<'a> {
         })
     }
 
-    /// Sends the pending tasks that are admitted until a request fails, and waits for all replies.
-    async fn create_tasks(&mut self) -> Result<(), Error> {
+    /// Sends the pending jobs that are admitted until a request fails, and waits for all replies.
+    async fn create_jobs(&mut self) -> Result<(), Error> {
         let client = &self.client.clone();
         let layout = self.layout;
         let sequencer = self.sequencer;
@@ -300,7 +300,7 @@ impl<'a> Submission<'a> {
         acl?;
         let creator = layout.creator(client).await?;
 
-        // Used keys are resolved before any task is sent. Their tasks may return to `todo`, and
+        // Used keys are resolved before any job is sent. Their jobs may return to `todo`, and
         // must then keep their order in the batch.
         let used_keys = used_keys?;
         self.unread_keys.clear();
@@ -337,20 +337,20 @@ impl<'a> Submission<'a> {
         {
             sequencer.store(client, layout, newer);
             // The floors of the lost requests are only valid for the same `tasks` znode.
-            if newer.tasks.czxid == checkpoint.tasks.czxid {
+            if newer.jobs.czxid == checkpoint.jobs.czxid {
                 self.checkpoint = newer;
             }
         }
         sent
     }
 
-    async fn replace_tasks(&mut self) -> Result<(), Error> {
+    async fn replace_jobs(&mut self) -> Result<(), Error> {
         let creator = self.layout.creator(&self.client).await?;
         let marker = self.sequencer.markers.get(&self.client, self.layout).await?;
         self.send_all(&creator, marker, Submission::next_replacement, ()).await
     }
 
-    /// Returns the tasks in `unread_keys` whose key exists.
+    /// Returns the jobs in `unread_keys` whose key exists.
     async fn find_used_keys(&self) -> Result<Vec<usize>, Error> {
         if self.unread_keys.is_empty() {
             return Ok(Vec::new());
@@ -362,7 +362,7 @@ impl<'a> Submission<'a> {
         Ok(found.filter_map(|(index, stat)| stat.map(|_| *index)).collect())
     }
 
-    /// Finds out how many of the pending tasks may be sent, and returns the marker for them. Fails
+    /// Finds out how many of the pending jobs may be sent, and returns the marker for them. Fails
     /// if none may.
     async fn admit(
         &mut self,
@@ -375,16 +375,16 @@ impl<'a> Submission<'a> {
             .admit_to_backlog(client, layout, self.todo.len() as u64, self.max_waiting, queued_at)
             .await?;
         // The backlog admits a batch as a whole, so later steps must not refuse the rest of it.
-        // The limit stays while unresolved keys can still add tasks.
+        // The limit stays while unresolved keys can still add jobs.
         if self.duplicates.is_empty() {
             self.max_waiting = 0;
         }
         self.admitted =
-            admission.admit_to_quota(client, layout, self.pending_tasks(), queued_at).await?;
+            admission.admit_to_quota(client, layout, self.pending_jobs(), queued_at).await?;
         self.sequencer.markers.get(&self.client, self.layout).await
     }
 
-    fn pending_tasks(&self) -> impl Iterator<Item = &(TaskHead, Bytes)> + Send {
+    fn pending_jobs(&self) -> impl Iterator<Item = &(JobHead, Bytes)> + Send {
         self.todo.iter().map(|index| &self.items[*index])
     }
 
@@ -410,10 +410,10 @@ impl<'a> Submission<'a> {
     fn unknown_outcome_error(&self, reason: &str) -> Error {
         let message =
             format!("the reply to a submit was lost and the task cannot be found; {reason}");
-        Error::new(ConnectionLoss, message).with_path(self.layout.tasks())
+        Error::new(ConnectionLoss, message).with_path(self.layout.jobs())
     }
 
-    /// Applies the policies of the next tasks whose idempotence key is in use.
+    /// Applies the policies of the next jobs whose idempotence key is in use.
     async fn resolve_keys(&mut self) -> Result<(), Error> {
         let client = &self.client;
         let layout = self.layout;
@@ -444,7 +444,7 @@ impl<'a> Submission<'a> {
         drop(resolutions);
 
         // The resolutions are in the order of `duplicates`. Those before an error are kept, and the
-        // other tasks stay in the list for the next step.
+        // other jobs stay in the list for the next step.
         for resolution in resolved {
             if let Some(index) = self.duplicates.pop_front() {
                 self.apply_resolution(index, resolution);
@@ -453,11 +453,11 @@ impl<'a> Submission<'a> {
         outcome
     }
 
-    /// Passes the task at `index` on to the step that its key's resolution calls for.
+    /// Passes the job at `index` on to the step that its key's resolution calls for.
     fn apply_resolution(&mut self, index: usize, resolution: Resolution) {
         match resolution {
-            Resolution::Existing(task) => {
-                self.tasks[index] = Some(SubmittedTask::found(task));
+            Resolution::Existing(job) => {
+                self.jobs[index] = Some(SubmittedJob::found(job));
                 if !self.row_receipts.is_empty() {
                     self.adopted.push(index);
                 }
@@ -490,28 +490,28 @@ pub(crate) fn check_payload_of_batch(
         1 => check_size_limit("the payload", payload, limit),
         _ => check_size_limit(format_args!("payload {} of {count}", index + 1), payload, limit),
     };
-    checked.map_err(|error| error.with_path(layout.tasks()))
+    checked.map_err(|error| error.with_path(layout.jobs()))
 }
 
-/// Returns the path for [`new_task_op`], after creating the queue's znodes if they are missing.
-/// Fails if the queue has run out of task numbers.
-pub(crate) async fn new_task_path(client: &Client, layout: &Layout) -> Result<String, Error> {
+/// Returns the path for [`new_job_op`], after creating the queue's znodes if they are missing.
+/// Fails if the queue has run out of job numbers.
+pub(crate) async fn new_job_path(client: &Client, layout: &Layout) -> Result<String, Error> {
     let checkpoint = open_queue(client, layout).await?;
     if checkpoint.numbering().is_exhausted(checkpoint.next_number(), LAST_SEQUENCE) {
         Err(numbers_exhausted(layout))
     } else {
-        Ok(checkpoint.numbering().new_task_path(layout))
+        Ok(checkpoint.numbering().new_job_path(layout))
     }
 }
 
-/// Returns `true` if the queue has issued the ID `task`, since it last started its numbers over.
+/// Returns `true` if the queue has issued the ID `job`, since it last started its numbers over.
 pub(crate) async fn is_issued(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
 ) -> Result<bool, Error> {
     let checkpoint = Checkpoint::read(client, layout).await?;
-    Ok(checkpoint.numbering().has_issued(&checkpoint.tasks, task))
+    Ok(checkpoint.numbering().has_issued(&checkpoint.jobs, job))
 }
 
 #[cfg(test)]
@@ -522,12 +522,12 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn submit_fails_when_task_numbers_are_exhausted() {
+    async fn submit_fails_when_job_numbers_are_exhausted() {
         let server = Server::start().expect("start a server");
         let client = Client::connect(Options::new(server.address())).await.expect("connect");
         let layout = Layout::new("/queue");
         let submit = async |sequencer: &Sequencer, key, last| {
-            let mut head = TaskHead { attempt: 1, ..TaskHead::default() };
+            let mut head = JobHead { attempt: 1, ..JobHead::default() };
             head.options.key = key;
             let batch = vec![(head, Bytes::new())];
             let submission = Submission::new(&client, &layout, sequencer, batch).expect("valid");
@@ -537,8 +537,8 @@ mod tests {
         let fresh = Sequencer::default();
         submit(&stale, String::new(), 1).await.expect("task number 0 should be allowed");
         submit(&fresh, String::new(), 1).await.expect("task number 1 should be allowed");
-        // `stale` does not know of the second task, so its submissions create a task and only then
-        // detect that the number is too high. Those of `fresh` fail before they create a task.
+        // `stale` does not know of the second job, so its submissions create a job and only then
+        // detect that the number is too high. Those of `fresh` fail before they create a job.
         for sequencer in [&stale, &fresh] {
             for key in [String::new(), "key".to_owned()] {
                 let error = submit(sequencer, key, 1).await.expect_err("no numbers are left");

@@ -1,9 +1,9 @@
-//! The order between a task and the one that takes its key while it is unfinished.
+//! The order between a job and the one that takes its key while it is unfinished.
 //!
-//! The new task *follows* the old one, so it is neither assigned nor claimed while the old one is
-//! assigned. If the old task was submitted with `replace`, each worker that receives it again reads
+//! The new job *follows* the old one, so it is neither assigned nor claimed while the old one is
+//! assigned. If the old job was submitted with `replace`, each worker that receives it again reads
 //! the key before it calls the handler. A takeover either precedes that assignment, and the worker
-//! sees it, or the new task waits for the assignment to end. The newer payload therefore runs last.
+//! sees it, or the new job waits for the assignment to end. The newer payload therefore runs last.
 
 use pinfold_client::{Client, Error, MultiOp};
 
@@ -15,34 +15,34 @@ use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::locate::{Location, locate};
-use crate::tasks::operations::settlement::{AttemptFailure, Failure, HeldTask, Settlement};
+use crate::tasks::operations::settlement::{AttemptFailure, Failure, HeldJob, Settlement};
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{Cause, TaskHead, TaskId};
+use crate::tasks::record::{Cause, JobHead, JobId};
 
-/// An assigned task for which the next task with its key waits.
+/// An assigned job for which the next job with its key waits.
 pub(crate) struct Predecessor {
-    pub(crate) task: TaskId,
+    pub(crate) job: JobId,
     pub(crate) worker: String,
     /// The submission ID.
     id: String,
 }
 
-/// Returns the task that another one `follows`, unless its handler has ended.
+/// Returns the job that another one `follows`, unless its handler has ended.
 pub(crate) async fn followed(
     client: &Client,
     layout: &Layout,
     follows: Option<CompactId>,
 ) -> Result<Option<Predecessor>, Error> {
-    let Some(task) = follows.map(CompactId::expand) else { return Ok(None) };
-    let found = none_if_unreadable(locate(client, layout, &task).await)?.flatten();
+    let Some(job) = follows.map(CompactId::expand) else { return Ok(None) };
+    let found = none_if_unreadable(locate(client, layout, &job).await)?.flatten();
     let Some(Location::Assigned { worker, data, .. }) = found else { return Ok(None) };
-    let Ok((head, _)) = decode::<TaskHead>(&data) else { return Ok(None) };
+    let Ok((head, _)) = decode::<JobHead>(&data) else { return Ok(None) };
     let is_awaited = head.mark().is_some() || head.options.replaces;
-    Ok(is_awaited.then_some(Predecessor { task, worker, id: head.id }))
+    Ok(is_awaited.then_some(Predecessor { job, worker, id: head.id }))
 }
 
-/// Returns the operations that free the `key` of a task that is being deleted. If that task
+/// Returns the operations that free the `key` of a job that is being deleted. If that job
 /// `follows` one whose handler is still running, the key returns to that one.
 pub(crate) async fn release_key_ops(
     client: &Client,
@@ -52,13 +52,13 @@ pub(crate) async fn release_key_ops(
 ) -> Result<Vec<MultiOp>, Error> {
     let Some(key) = key else { return Ok(Vec::new()) };
     Ok(match Box::pin(followed(client, layout, follows)).await? {
-        Some(running) => key.transfer_ops(&running.id, &running.task),
+        Some(running) => key.transfer_ops(&running.id, &running.job),
         None => key.deletion_ops(),
     })
 }
 
-/// Returns how a replaced task ends, given the task that has its key now, if any.
-pub(crate) fn end_of_replaced(successor: Option<&TaskId>) -> Settlement {
+/// Returns how a replaced job ends, given the job that has its key now, if any.
+pub(crate) fn end_of_replaced(successor: Option<&JobId>) -> Settlement {
     match successor.and_then(CompactId::of) {
         Some(successor) => Settlement::Forwarded(successor),
         None => Settlement::Failed(AttemptFailure {
@@ -69,15 +69,15 @@ pub(crate) fn end_of_replaced(successor: Option<&TaskId>) -> Settlement {
     }
 }
 
-impl HeldTask {
-    /// Fails if a later task has replaced this one. Retries after a disconnect.
+impl HeldJob {
+    /// Fails if a later job has replaced this one. Retries after a disconnect.
     pub(crate) async fn check_not_replaced(&self, client: &Client) -> Result<(), Unresolved> {
         if !self.head.may_be_replaced() || is_planted(client, Failpoint::RestartReplaced) {
             return Ok(());
         }
-        let read = || Key::read_with_task(client, &self.layout, &self.head.options.key);
+        let read = || Key::read_with_job(client, &self.layout, &self.head.options.key);
         let settlement = match retry_on_disconnect(client, read).await {
-            Ok(Some((_, Some(holder)))) if holder == self.task => return Ok(()),
+            Ok(Some((_, Some(holder)))) if holder == self.job => return Ok(()),
             Ok(found) => end_of_replaced(found.and_then(|(_, holder)| holder).as_ref()),
             Err(error) if classify(&error) == ErrorClass::Rejected => {
                 Failure::from(format!("cannot read the task's key: {error}")).without_exception()

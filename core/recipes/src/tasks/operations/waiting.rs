@@ -1,8 +1,8 @@
-//! Waits for a task to finish.
+//! Waits for a job to finish.
 //!
-//! A waiter watches the paths of the task's result and dead letter. That does not reveal a task
+//! A waiter watches the paths of the job's result and dead letter. That does not reveal a job
 //! that is deleted, or that is cancelled while its handler runs on. The waiter therefore also
-//! follows a task that takes long from znode to znode.
+//! follows a job that takes long from znode to znode.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -19,27 +19,27 @@ use crate::base::driven::driven;
 use crate::base::payload::encode;
 use crate::base::session::{wait_for_connection, wait_for_watch};
 use crate::tasks::layout::{Layout, RecordKind};
-use crate::tasks::operations::dead_letter::DeadTask;
+use crate::tasks::operations::dead_letter::DeadJob;
 use crate::tasks::operations::locate::{Location, locate};
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
-/// How long a caller waits for a task before we search for it. Most tasks finish sooner.
+/// How long a caller waits for a job before we search for it. Most jobs finish sooner.
 const SEARCH_DELAY: Duration = Duration::from_secs(1);
 
-/// The number of cancelled tasks that a handle remembers.
+/// The number of cancelled jobs that a handle remembers.
 const MAX_CANCELLED: usize = 1_024;
-/// How long a task counts as new after its submission, at most.
-const NEW_TASK_AGE: Duration = Duration::from_millis(40);
+/// How long a job counts as new after its submission, at most.
+const NEW_JOB_AGE: Duration = Duration::from_millis(40);
 
 /// The state that the waiters of one queue handle share.
 #[derive(Debug)]
 pub(crate) struct Waiters {
     /// Allows one search at a time, because there can be thousands of waiters.
     searches: Arc<Semaphore>,
-    /// The tasks that the handle has cancelled, whose waiters search at once.
-    cancelled: watch::Sender<BTreeSet<TaskId>>,
-    /// A task that the handle has just created, and when. All later tasks are new too.
-    first_new: Mutex<Option<(TaskId, Instant)>>,
+    /// The jobs that the handle has cancelled, whose waiters search at once.
+    cancelled: watch::Sender<BTreeSet<JobId>>,
+    /// A job that the handle has just created, and when. All later jobs are new too.
+    first_new: Mutex<Option<(JobId, Instant)>>,
 }
 
 impl Default for Waiters {
@@ -53,45 +53,45 @@ impl Default for Waiters {
 }
 
 impl Waiters {
-    /// Notes that the handle has created `task`.
-    pub(crate) fn on_created(&self, task: &TaskId) {
+    /// Notes that the handle has created `job`.
+    pub(crate) fn on_created(&self, job: &JobId) {
         let mut first_new = lock(&self.first_new);
-        if first_new.as_ref().is_none_or(|(_, at)| at.elapsed() > NEW_TASK_AGE / 2) {
-            *first_new = Some((task.clone(), Instant::now()));
+        if first_new.as_ref().is_none_or(|(_, at)| at.elapsed() > NEW_JOB_AGE / 2) {
+            *first_new = Some((job.clone(), Instant::now()));
         }
     }
 
-    /// Returns `true` if `task` was created so recently that it has probably not finished.
-    pub(crate) fn is_new(&self, task: &TaskId) -> bool {
+    /// Returns `true` if `job` was created so recently that it has probably not finished.
+    pub(crate) fn is_new(&self, job: &JobId) -> bool {
         let first_new = lock(&self.first_new);
-        first_new.as_ref().is_some_and(|(first, at)| task >= first && at.elapsed() < NEW_TASK_AGE)
+        first_new.as_ref().is_some_and(|(first, at)| job >= first && at.elapsed() < NEW_JOB_AGE)
     }
 
-    /// Notes that the handle has marked the assignment of `task`.
-    pub(crate) fn on_marked(&self, task: &TaskId) {
-        self.cancelled.send_modify(|tasks| {
-            if tasks.len() == MAX_CANCELLED {
-                tasks.pop_first();
+    /// Notes that the handle has marked the assignment of `job`.
+    pub(crate) fn on_marked(&self, job: &JobId) {
+        self.cancelled.send_modify(|jobs| {
+            if jobs.len() == MAX_CANCELLED {
+                jobs.pop_first();
             }
-            tasks.insert(task.clone());
+            jobs.insert(job.clone());
         });
     }
 
-    /// Waits until a task has finished, and returns whether it has a result or a dead letter. That
+    /// Waits until a job has finished, and returns whether it has a result or a dead letter. That
     /// record may already have been deleted again when this method returns. Its data is returned
     /// too if it is known.
     ///
     /// # Errors
-    /// Returns `NO_NODE` if the task does not exist or disappears. Also fails if the connection is
+    /// Returns `NO_NODE` if the job does not exist or disappears. Also fails if the connection is
     /// lost during a request, the session ends or the server rejects a request.
     pub(crate) async fn wait_until_finished(
         &self,
         client: &Client,
         layout: &Layout,
-        task: &TaskId,
+        job: &JobId,
     ) -> Result<(RecordKind, Option<Bytes>), Error> {
-        let done = layout.result(task);
-        let dead = layout.dead_letter(task);
+        let done = layout.result(job);
+        let dead = layout.dead_letter(job);
         loop {
             let watches = (client.exists_watch_with_data(&done), client.exists_watch(&dead));
             let (done, mut done_watch) = watches.0.await?;
@@ -107,7 +107,7 @@ impl Waiters {
                 biased;
                 event = done_watch.next_with_data() => (event, RecordKind::Done),
                 event = dead_watch.next_with_data() => (event, RecordKind::Dead),
-                letter = self.follow(client, layout, task) => {
+                letter = self.follow(client, layout, job) => {
                     return Ok((RecordKind::Dead, Some(encode(&letter?.head, b""))));
                 }
             };
@@ -121,49 +121,49 @@ impl Waiters {
         }
     }
 
-    /// Locates a task after the searches of the other waiters.
+    /// Locates a job after the searches of the other waiters.
     fn search(
         &self,
         client: &Client,
         layout: &Layout,
-        task: &TaskId,
+        job: &JobId,
     ) -> impl Future<Output = Result<Option<Location>, Error>> + use<> {
         let searches = self.searches.clone();
         let client = client.clone();
         let layout = layout.clone();
-        let task = task.clone();
+        let job = job.clone();
         async move {
             let _permit = searches.acquire().await;
-            locate(&client, &layout, &task).await
+            locate(&client, &layout, &job).await
         }
     }
 
-    /// Follows a task from znode to znode. Returns its pending dead letter once it is cancelled,
+    /// Follows a job from znode to znode. Returns its pending dead letter once it is cancelled,
     /// and `NO_NODE` once it does not exist.
     ///
-    /// A task can disappear without an event for its result. The queue may be deleted, or the
+    /// A job can disappear without an event for its result. The queue may be deleted, or the
     /// result may be created and deleted while the client is disconnected. In both cases, the watch
-    /// on the task's last known znode fires.
+    /// on the job's last known znode fires.
     async fn follow(
         &self,
         client: &Client,
         layout: &Layout,
-        task: &TaskId,
-    ) -> Result<DeadTask, Error> {
+        job: &JobId,
+    ) -> Result<DeadJob, Error> {
         let mut cancelled = self.cancelled.subscribe();
-        let is_cancelled = async { cancelled.wait_for(|tasks| tasks.contains(task)).await.is_ok() };
+        let is_cancelled = async { cancelled.wait_for(|jobs| jobs.contains(job)).await.is_ok() };
         drop(timeout(SEARCH_DELAY, is_cancelled).await);
         loop {
-            let found = driven(client, self.search(client, layout, task)).await?;
-            let Some(found) = found.filter(|found| !found.is_deleted(task)) else {
-                let message = format!("task {task} does not exist or was forgotten");
-                return Err(Error::new(NoNode, message).with_path(layout.task(task)));
+            let found = driven(client, self.search(client, layout, job)).await?;
+            let Some(found) = found.filter(|found| !found.is_deleted(job)) else {
+                let message = format!("task {job} does not exist or was forgotten");
+                return Err(Error::new(NoNode, message).with_path(layout.job(job)));
             };
-            if let Some(letter) = found.marked(task).and_then(|marked| marked.pending_letter()) {
+            if let Some(letter) = found.marked(job).and_then(|marked| marked.pending_letter()) {
                 return Ok(letter);
             }
             let is_assigned = matches!(found, Location::Assigned { .. });
-            let path = found.path(layout, task);
+            let path = found.path(layout, job);
             let seen = found.into_record().1;
             let (stat, watch) = client.exists_watch(&path).await?;
             if stat.is_some_and(|stat| stat.mzxid == seen.mzxid) {

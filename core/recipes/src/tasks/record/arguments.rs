@@ -1,8 +1,8 @@
-//! The part of a task's payload that its result keeps, so that operators can identify the call.
+//! The part of a job's payload that its result keeps, so that operators can identify the call.
 
 use serde::{Deserialize, Serialize};
 
-/// The maximum number of payload bytes that the result of a named task keeps.
+/// The maximum number of payload bytes that the result of a named job keeps.
 const MAX_KEPT: usize = 256;
 
 /// The beginning of a payload that is text.

@@ -1,22 +1,22 @@
-//! The names of receipts, which let a task's next attempt find the tasks that it has submitted.
+//! The names of receipts, which let a job's next attempt find the jobs that it has submitted.
 //!
-//! A name has the form `<parent>/<digest>-<count>`: the ID of the submitting task, a digest of the
-//! call, and the number of equal calls that preceded it in the attempt. The new task's submission
+//! A name has the form `<parent>/<digest>-<count>`: the ID of the submitting job, a digest of the
+//! call, and the number of equal calls that preceded it in the attempt. The new job's submission
 //! ID starts with the name and a slash, and every release keeps that ID in all of its records.
 
 use std::collections::{BTreeSet, HashMap};
 
 use sha2::{Digest, Sha256};
 
-use super::TaskId;
+use super::JobId;
 
-/// Names the calls with which one attempt of a task submits other tasks.
+/// Names the calls with which one attempt of a job submits other jobs.
 ///
 /// A name does not depend on the order of different calls, so a handler may make them concurrently
 /// or in another order in its next attempt.
 #[derive(Debug)]
 pub struct CallReceipts {
-    parent: TaskId,
+    parent: JobId,
     /// The number of names that have been issued for each digest.
     counts: HashMap<u128, u64>,
     /// The digests and counts of the calls that have failed.
@@ -25,11 +25,11 @@ pub struct CallReceipts {
 
 impl CallReceipts {
     /// Starts an attempt of `parent`.
-    pub fn new(parent: TaskId) -> CallReceipts {
+    pub fn new(parent: JobId) -> CallReceipts {
         CallReceipts { parent, counts: HashMap::new(), unused: BTreeSet::new() }
     }
 
-    /// Returns the name for the next call of the function `name`. `inputs` describes the tasks
+    /// Returns the name for the next call of the task `name`. `inputs` describes the jobs
     /// whose results the call receives, in any form that is the same in every attempt.
     pub fn take(
         &mut self,
@@ -75,9 +75,9 @@ pub(crate) fn receipt_of(id: &str) -> Option<&str> {
     id.rsplit_once('/').map(|(name, _)| name).filter(|name| parent_of(name).is_some())
 }
 
-/// Returns the submitting task, given the name of a receipt or a submission ID that has one.
-pub(crate) fn parent_of(id: &str) -> Option<TaskId> {
-    TaskId::parse(id.split_once('/')?.0)
+/// Returns the submitting job, given the name of a receipt or a submission ID that has one.
+pub(crate) fn parent_of(id: &str) -> Option<JobId> {
+    JobId::parse(id.split_once('/')?.0)
 }
 
 #[cfg(test)]
@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     fn attempt() -> CallReceipts {
-        CallReceipts::new(TaskId::parse("t-07").expect("valid task ID"))
+        CallReceipts::new(JobId::parse("t-07").expect("valid task ID"))
     }
 
     fn take(receipts: &mut CallReceipts, payload: &str) -> String {

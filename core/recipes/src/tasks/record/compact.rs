@@ -1,4 +1,4 @@
-//! Eight-byte forms of task IDs and instants, for indexes that have an entry for every task.
+//! Eight-byte forms of job IDs and instants, for indexes that have an entry for every job.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -7,17 +7,17 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use tokio::time::Instant;
 
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
-/// The maximum number of digits in a task ID that has a compact form. No server issues more.
+/// The maximum number of digits in a job ID that has a compact form. No server issues more.
 const MAX_DIGITS: u32 = 19;
 
-/// A task ID as its position among all IDs, which are ordered by length and then by number.
+/// A job ID as its position among all IDs, which are ordered by length and then by number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct CompactId(u64);
 
 impl CompactId {
-    /// A value that sorts before every task ID.
+    /// A value that sorts before every job ID.
     pub(crate) const LOWEST: CompactId = CompactId(0);
 
     /// Returns `None` unless `name` is `t-` followed by 1 to 19 digits.
@@ -32,13 +32,13 @@ impl CompactId {
         digits.bytes().try_fold(0, append).map(CompactId)
     }
 
-    pub(crate) fn of(task: &TaskId) -> Option<CompactId> {
-        CompactId::parse(task.as_str())
+    pub(crate) fn of(job: &JobId) -> Option<CompactId> {
+        CompactId::parse(job.as_str())
     }
 
     /// Combines ascending IDs into ranges, each of which includes its first and its last ID.
-    pub(crate) fn to_ranges(tasks: &[CompactId]) -> Vec<[CompactId; 2]> {
-        let runs = tasks.chunk_by(|one, next| one.0 + 1 == next.0);
+    pub(crate) fn to_ranges(jobs: &[CompactId]) -> Vec<[CompactId; 2]> {
+        let runs = jobs.chunk_by(|one, next| one.0 + 1 == next.0);
         runs.map(|run| [run[0], run[run.len() - 1]]).collect()
     }
 
@@ -46,7 +46,7 @@ impl CompactId {
         ranges.iter().flat_map(|[first, last]| (first.0..=last.0).map(CompactId))
     }
 
-    pub(crate) fn expand(self) -> TaskId {
+    pub(crate) fn expand(self) -> JobId {
         let mut name = [0; 2 + MAX_DIGITS as usize];
         let mut position = self.0;
         let mut start = name.len();
@@ -57,7 +57,7 @@ impl CompactId {
         }
         name[start - 2..start].copy_from_slice(b"t-");
         let name = str::from_utf8(&name[start - 2..]).ok();
-        name.and_then(TaskId::parse).expect("digits form a valid task ID")
+        name.and_then(JobId::parse).expect("digits form a valid task ID")
     }
 }
 

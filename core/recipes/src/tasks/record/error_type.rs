@@ -69,7 +69,7 @@ pub fn error_type_of<'a>(cause: Cause, reason: &'a str, stored: Option<&'a str>)
 
 /// Returns the name in a reason of the form `Name`, `Name: message` or `Name [CODE]: message`.
 fn parse(mut reason: &str) -> Option<&str> {
-    // The reason of a task that failed because of an input ends with that of the first failure.
+    // The reason of a job that failed because of an input ends with that of the first failure.
     while let Some(rest) = strip_input(reason) {
         reason = rest;
     }
@@ -99,7 +99,7 @@ mod tests {
 
     use super::*;
     use crate::base::payload::decode;
-    use crate::tasks::record::TaskHead;
+    use crate::tasks::record::JobHead;
 
     fn read<T: serde::de::DeserializeOwned>(head: &Value) -> T {
         decode(&Bytes::from(format!("{head}\n"))).expect("valid record").0
@@ -126,8 +126,8 @@ mod tests {
         ] {
             let letter: DeadHead = read(&json!({"attempt": 1, "reason": reason}));
             let last = json!({"cause": "failed", "reason": reason});
-            let task: TaskHead = read(&json!({"attempt": 2, "last": last}));
-            assert_eq!([letter.error_type(), task.history.error_type()], [name; 2], "{reason:?}");
+            let job: JobHead = read(&json!({"attempt": 2, "last": last}));
+            assert_eq!([letter.error_type(), job.history.error_type()], [name; 2], "{reason:?}");
         }
         let cancelled = json!({"attempt": 1, "cause": "cancelled", "reason": "Obsolete"});
         assert_eq!(read::<DeadHead>(&cancelled).error_type(), "");
@@ -140,8 +140,8 @@ mod tests {
             let trace = "line 1".to_owned();
             let last = LastFailure { cause: Cause::Failed, reason, trace };
             let history = History::default().with_failure(last, Some(name.to_owned()));
-            let head = json!(TaskHead { history, ..TaskHead::default() });
-            assert_eq!(read::<TaskHead>(&head).history.error_type(), name);
+            let head = json!(JobHead { history, ..JobHead::default() });
+            assert_eq!(read::<JobHead>(&head).history.error_type(), name);
             // A stored record can have a newer `last` beside an older type.
             for (field, value, parsed) in [
                 ("reason", "KeyError: 'a'", "KeyError"),
@@ -150,7 +150,7 @@ mod tests {
             ] {
                 let mut head = head.clone();
                 head["last"][field] = value.into();
-                assert_eq!(read::<TaskHead>(&head).history.error_type(), parsed, "{field}");
+                assert_eq!(read::<JobHead>(&head).history.error_type(), parsed, "{field}");
             }
         }
     }

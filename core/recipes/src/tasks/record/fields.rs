@@ -1,7 +1,7 @@
-//! Decodes the header of a task in one pass.
+//! Decodes the header of a job in one pass.
 //!
 //! For flattened fields, serde's derive copies every value into a buffer and then searches that
-//! buffer once for each part. A task's header is decoded several times, so that cost adds up.
+//! buffer once for each part. A job's header is decoded several times, so that cost adds up.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -9,7 +9,7 @@ use std::fmt;
 use serde::de::{Error as _, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
 
-use super::{History, Scheduling, StoredOptions, TaskHead};
+use super::{History, JobHead, Scheduling, StoredOptions};
 
 /// The name of a field, which is borrowed unless it contains an escape sequence.
 #[derive(Deserialize)]
@@ -92,14 +92,14 @@ stored_keys!(History {
 struct HeadVisitor;
 
 impl<'de> Visitor<'de> for HeadVisitor {
-    type Value = TaskHead;
+    type Value = JobHead;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("the header of a task")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<TaskHead, A::Error> {
-        let mut head = TaskHead::default();
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<JobHead, A::Error> {
+        let mut head = JobHead::default();
         let mut attempt = None;
         while let Some(Name(name)) = map.next_key()? {
             if head.options.read_field(&name, &mut map)?
@@ -124,8 +124,8 @@ impl<'de> Visitor<'de> for HeadVisitor {
     }
 }
 
-impl<'de> Deserialize<'de> for TaskHead {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<TaskHead, D::Error> {
+impl<'de> Deserialize<'de> for JobHead {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<JobHead, D::Error> {
         deserializer.deserialize_map(HeadVisitor)
     }
 }

@@ -11,7 +11,7 @@ use super::mark::Sequel;
 use super::*;
 use crate::base::stored_form::{assert_stored, read};
 
-const TASK: &str = r#"{
+const JOB: &str = r#"{
     "attempt":2,"id":"submission","max":3,"priority":-4,
     "needs":[
         "gpu","limit:{\"key\":\"acme\",\"max_running\":1}","resize()",
@@ -51,7 +51,7 @@ fn options() -> StoredOptions {
         links: Links::new(Vec::new(), vec![id("t-01")], ""),
         key: "order-17".into(),
         keep_result_ms: 5,
-        backoff: TaskBackoff { initial_ms: 6, factor: 1.5, max_ms: 7 },
+        backoff: JobBackoff { initial_ms: 6, factor: 1.5, max_ms: 7 },
         backoff_jitter: 0.25,
         timeouts: Timeouts { schedule_to_start_ms: 8, start_to_close_ms: 9, heartbeat_ms: 10 },
         metadata: [("tenant".into(), "north".into())].into(),
@@ -79,7 +79,7 @@ fn scheduling() -> Scheduling {
         ordinary: true,
         ended: true,
         needs_own_process: true,
-        cancelled_run: Some(CancelledRun { task: id("t-02"), at_ms: 17 }),
+        cancelled_run: Some(CancelledRun { job: id("t-02"), at_ms: 17 }),
         follows: Some(id("t-03")),
     }
 }
@@ -101,8 +101,8 @@ fn history() -> History {
 }
 
 #[test]
-fn task_keeps_its_stored_form() {
-    let head = TaskHead {
+fn job_keeps_its_stored_form() {
+    let head = JobHead {
         attempt: 2,
         id: "submission".into(),
         options: options(),
@@ -111,23 +111,23 @@ fn task_keeps_its_stored_form() {
         cancelled: Some(Box::new(Mark::new("obsolete", "cancellation", 23, Sequel::Retry))),
         unknown: [("later".into(), 24.into())].into(),
     };
-    assert_stored(&head, TASK);
-    assert_eq!(read::<IdHead>(TASK).id, "submission");
+    assert_stored(&head, JOB);
+    assert_eq!(read::<IdHead>(JOB).id, "submission");
 }
 
 #[test]
 fn each_key_is_read_into_the_field_that_writes_it() {
-    let task: Value = read(TASK);
+    let job: Value = read(JOB);
     for key in [StoredOptions::KEYS, Scheduling::KEYS, History::KEYS].concat() {
-        let value = task.get(key).unwrap_or_else(|| panic!("add the key {key:?} to `TASK`"));
+        let value = job.get(key).unwrap_or_else(|| panic!("add the key {key:?} to `TASK`"));
         let stored = json!({ "attempt": 1, key: value });
-        assert_eq!(json!(read::<TaskHead>(&stored.to_string())), stored);
+        assert_eq!(json!(read::<JobHead>(&stored.to_string())), stored);
     }
 }
 
 #[test]
-fn each_flag_of_a_task_keeps_its_key() {
-    let flags: &[Flag<TaskHead>] = &[
+fn each_flag_of_a_job_keeps_its_key() {
+    let flags: &[Flag<JobHead>] = &[
         ("share_last", |head| head.options.share_last_attempt = true),
         ("exclusive", |head| head.options.exclusive = true),
         ("debounced", |head| head.options.debounced = Some(true)),
@@ -140,7 +140,7 @@ fn each_flag_of_a_task_keeps_its_key() {
         ("alone", |head| head.scheduling.needs_own_process = true),
     ];
     for (key, set) in flags {
-        let mut head = TaskHead::default();
+        let mut head = JobHead::default();
         set(&mut head);
         assert_stored(&head, &format!(r#"{{"attempt":0,"{key}":true}}"#));
     }
@@ -148,8 +148,8 @@ fn each_flag_of_a_task_keeps_its_key() {
 
 #[test]
 fn absent_keys_keep_their_meaning() {
-    let mut head = TaskHead::default();
-    head.options.backoff = TaskBackoff { initial_ms: 1_000, factor: 2.0, max_ms: 60_000 };
+    let mut head = JobHead::default();
+    head.options.backoff = JobBackoff { initial_ms: 1_000, factor: 2.0, max_ms: 60_000 };
     head.options.timeouts =
         Timeouts { schedule_to_start_ms: 0, start_to_close_ms: 1_800_000, heartbeat_ms: 0 };
     assert_stored(&head, r#"{"attempt":0}"#);
@@ -213,7 +213,7 @@ fn dead_letter_keeps_its_stored_form() {
         id: "submission".into(),
         writer_id: "writer".into(),
         ended_ms: 2,
-        task: Some(Box::new(TaskHead { attempt: 3, ..TaskHead::default() })),
+        job: Some(Box::new(JobHead { attempt: 3, ..JobHead::default() })),
         failed_input: Some(id("t-01")),
         dependents: Some([id("t-02"), id("t-03")]),
         stopped: true,
@@ -237,7 +237,7 @@ fn progress_report_keeps_its_stored_form() {
 
 #[test]
 fn key_keeps_its_stored_form() {
-    let head = KeyHead { id: "submission".into(), task: "t-01".into() };
+    let head = KeyHead { id: "submission".into(), job: "t-01".into() };
     assert_stored(&head, r#"{"id":"submission","task":"t-01"}"#);
 }
 
@@ -254,10 +254,10 @@ fn worker_keeps_its_stored_form() {
         runs_links: true,
         links_version: 3,
         isolates: true,
-        exclusive_slots: Some(ExclusiveSlots { capacity: 4, functions: ["resize".into()].into() }),
+        exclusive_slots: Some(ExclusiveSlots { capacity: 4, tasks: ["resize".into()].into() }),
         failing: true,
         lingering_keys: vec!["acme".into()],
-        lingering_tasks: vec![id("t-01")],
+        lingering_jobs: vec![id("t-01")],
     };
     let json = r#"{
         "capacity":1,"prefetch":2,"abilities":["gpu"],"records_starts":true,"runs_ordinary":true,

@@ -1,4 +1,4 @@
-//! The ID of a task.
+//! The ID of a job.
 
 use std::borrow::Borrow;
 use std::fmt;
@@ -6,29 +6,29 @@ use std::hash::{Hash, Hasher};
 
 use smol_str::SmolStr;
 
-/// The ID of a task, which is `t-` followed by a sequence number from the server.
+/// The ID of a job, which is `t-` followed by a sequence number from the server.
 ///
-/// A task keeps its ID in every state. Within one queue, IDs sort in order of submission.
+/// A job keeps its ID in every state. Within one queue, IDs sort in order of submission.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct TaskId {
-    /// The first 16 digits, packed so that they sort like `name`. Masters and workers keep tasks in
+pub struct JobId {
+    /// The first 16 digits, packed so that they sort like `name`. Masters and workers keep jobs in
     /// ordered maps, and most comparisons then need no access to the string.
     prefix: u64,
     name: SmolStr,
 }
 
-impl TaskId {
-    /// Parses a task ID. Returns `None` unless `name` is `t-` followed by digits.
-    pub fn parse(name: &str) -> Option<TaskId> {
+impl JobId {
+    /// Parses a job ID. Returns `None` unless `name` is `t-` followed by digits.
+    pub fn parse(name: &str) -> Option<JobId> {
         let digits = name.strip_prefix("t-")?;
         let is_valid = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
-        is_valid.then(|| TaskId { prefix: pack(digits), name: name.into() })
+        is_valid.then(|| JobId { prefix: pack(digits), name: name.into() })
     }
 
-    /// Returns the ID that the server gives to the task with this number.
-    pub(crate) fn from_sequence(number: u64) -> TaskId {
+    /// Returns the ID that the server gives to the job with this number.
+    pub(crate) fn from_sequence(number: u64) -> JobId {
         let name = smol_str::format_smolstr!("t-{number:010}");
-        TaskId { prefix: pack(&name[2..]), name }
+        JobId { prefix: pack(&name[2..]), name }
     }
 
     /// Returns the ID as a string slice.
@@ -36,7 +36,7 @@ impl TaskId {
         &self.name
     }
 
-    /// Returns the sequence number, which orders the tasks of one queue.
+    /// Returns the sequence number, which orders the jobs of one queue.
     pub(crate) fn sequence(&self) -> u64 {
         self.name[2..].parse().unwrap_or(u64::MAX)
     }
@@ -49,31 +49,31 @@ fn pack(digits: &str) -> u64 {
     shifted.map(|(digit, place)| u64::from(digit - b'0' + 1) << (4 * place)).sum()
 }
 
-impl Hash for TaskId {
+impl Hash for JobId {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.as_str().hash(state);
     }
 }
 
-impl fmt::Debug for TaskId {
+impl fmt::Debug for JobId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("TaskId").field(&self.name).finish()
     }
 }
 
-impl fmt::Display for TaskId {
+impl fmt::Display for JobId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.name)
     }
 }
 
-impl AsRef<str> for TaskId {
+impl AsRef<str> for JobId {
     fn as_ref(&self) -> &str {
         &self.name
     }
 }
 
-impl Borrow<str> for TaskId {
+impl Borrow<str> for JobId {
     fn borrow(&self) -> &str {
         &self.name
     }
@@ -91,7 +91,7 @@ mod tests {
         names.extend(["0", "1"].map(|last| format!("t-{long}{last}")));
         for left in &names {
             for right in &names {
-                let order = TaskId::parse(left).cmp(&TaskId::parse(right));
+                let order = JobId::parse(left).cmp(&JobId::parse(right));
                 assert_eq!(order, left.cmp(right), "{left}, {right}");
             }
         }

@@ -1,4 +1,4 @@
-//! Limits on the tasks that share a key. `needs` describes how a header stores its limit, and
+//! Limits on the jobs that share a key. `needs` describes how a header stores its limit, and
 //! `master::limiter` enforces it.
 
 use std::fmt;
@@ -8,16 +8,16 @@ use pinfold_client::Error;
 use serde::{Deserialize, Serialize};
 
 use crate::base::session::invalid_argument;
-use crate::tasks::record::function_control::FunctionLimit;
+use crate::tasks::record::task_control::TaskLimit;
 use crate::tasks::record::{MAX_KEY, is_default};
 
 /// The longest period, in milliseconds: 366 days.
 pub(crate) const MAX_PERIOD_MS: u64 = 366 * 24 * 60 * 60 * 1_000;
 
-/// A limit on the tasks of a queue that have the same key, across all workers.
+/// A limit on the jobs of a queue that have the same key, across all workers.
 ///
-/// The leading master enforces the limit. A task that waits for its limit occupies no worker and
-/// delays no task with another key. Workers that claim tasks never receive a limited task.
+/// The leading master enforces the limit. A job that waits for its limit occupies no worker and
+/// delays no job with another key. Workers that claim jobs never receive a limited job.
 ///
 /// ```
 /// use pinfold_recipes::{KeyLimit, TaskOptions};
@@ -27,12 +27,12 @@ pub(crate) const MAX_PERIOD_MS: u64 = 366 * 24 * 60 * 60 * 1_000;
 /// assert!(options.validate().is_ok());
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-// A task whose limit has an unknown term must wait for a master that can enforce it.
+// A job whose limit has an unknown term must wait for a master that can enforce it.
 #[serde(default, deny_unknown_fields)]
 pub struct KeyLimit {
-    /// The key, of at most [`MAX_KEY`] bytes. If it is empty, the task's name is the key.
+    /// The key, of at most [`MAX_KEY`] bytes. If it is empty, the job's name is the key.
     pub key: String,
-    /// The maximum number of tasks with this key that run at once. 0 means no limit.
+    /// The maximum number of jobs with this key that run at once. 0 means no limit.
     #[serde(skip_serializing_if = "is_default")]
     pub max_running: u32,
     /// The maximum number of attempts with this key that start within any `period_ms`. 0 means no
@@ -77,12 +77,12 @@ impl KeyLimit {
     }
 }
 
-/// A limit, with all keys whose running tasks count towards it.
+/// A limit, with all keys whose running jobs count towards it.
 #[derive(Clone, Debug)]
 pub(crate) struct CountedLimit {
     pub(crate) limit: Arc<KeyLimit>,
-    /// The keys of the other functions that share the limit. A worker knows no function's limit, so
-    /// it reports a revoked handler under the key of the handler's own function.
+    /// The keys of the other tasks that share the limit. A worker knows no task's limit, so
+    /// it reports a revoked handler under the key of the handler's own task.
     pub(crate) other_keys: Vec<String>,
 }
 
@@ -96,7 +96,7 @@ impl fmt::Display for KeyLimit {
     /// Formats the limit as in `3 running and 10 starts per 60000 ms for key "acme"`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let &KeyLimit { ref key, max_running, max_starts, period_ms } = self;
-        write!(f, "{} for key {key:?}", FunctionLimit { max_running, max_starts, period_ms })
+        write!(f, "{} for key {key:?}", TaskLimit { max_running, max_starts, period_ms })
     }
 }
 

@@ -1,48 +1,48 @@
-//! The links from a task to other tasks. `needs` describes how a header stores them.
+//! The links from a job to other jobs. `needs` describes how a header stores them.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::{TaskHead, is_default};
+use super::{JobHead, is_default};
 use crate::base::payload::MAX_PAYLOAD;
 use crate::tasks::record::compact::CompactId;
 
-/// The maximum number of distinct tasks that one task can name as inputs or wait for.
+/// The maximum number of distinct jobs that one job can name as inputs or wait for.
 pub const MAX_INPUTS: usize = 10_000;
 
 /// The number of ranges of IDs that fit into the header of a result of any size. A result of more
 /// than a quarter of [`MAX_PAYLOAD`] omits a longer list.
 const MAX_RANGES_OF_LARGE_RESULT: usize = 256;
 
-/// The links of one task. They take no allocation if there are none, and are cheap to clone.
+/// The links of one job. They take no allocation if there are none, and are cheap to clone.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Stored", into = "Stored")]
 pub(crate) struct Links(Option<Arc<Stored>>);
 
-/// The position of a `null` in a payload, in bytes, and the task whose result replaces it.
+/// The position of a `null` in a payload, in bytes, and the job whose result replaces it.
 pub(crate) type Placeholder = (usize, CompactId);
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-// A task with an unknown kind of link must wait for a program that understands it.
+// A job with an unknown kind of link must wait for a program that understands it.
 #[serde(default, deny_unknown_fields)]
 struct Stored {
     /// The placeholders, in ascending order of position.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     outputs: Vec<Placeholder>,
-    /// The tasks of `outputs` whose failure replaces a placeholder too, in ascending order.
+    /// The jobs of `outputs` whose failure replaces a placeholder too, in ascending order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     outcomes: Vec<CompactId>,
-    /// The tasks that must be done first, and whose results are not passed on.
+    /// The jobs that must be done first, and whose results are not passed on.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     after: Vec<CompactId>,
-    /// The task whose output the handler has returned, and the worker that ran the handler.
+    /// The job whose output the handler has returned, and the worker that ran the handler.
     #[serde(skip_serializing_if = "Option::is_none")]
     forward: Option<(CompactId, String)>,
     #[serde(skip_serializing_if = "String::is_empty")]
     on_failure: String,
-    /// The options of the `on_failure` task that differ from the defaults, under their API names.
+    /// The options of the `on_failure` job that differ from the defaults, under their API names.
     #[serde(skip_serializing_if = "Map::is_empty")]
     on_failure_options: Map<String, Value>,
     /// Whether the handler's submissions have receipts.
@@ -55,9 +55,9 @@ impl Links {
         Stored { outputs, after, on_failure: on_failure.to_owned(), ..Stored::default() }.into()
     }
 
-    /// Lets the task run even if these inputs fail.
-    pub(crate) fn with_outcomes(&self, tasks: impl Iterator<Item = CompactId>) -> Links {
-        Stored { outcomes: distinct(tasks), ..self.to_stored() }.into()
+    /// Lets the job run even if these inputs fail.
+    pub(crate) fn with_outcomes(&self, jobs: impl Iterator<Item = CompactId>) -> Links {
+        Stored { outcomes: distinct(jobs), ..self.to_stored() }.into()
     }
 
     pub(crate) fn with_failure_options(&self, on_failure_options: Map<String, Value>) -> Links {
@@ -85,29 +85,29 @@ impl Links {
         self.0.as_ref().map_or(&[], |stored| &stored.outcomes)
     }
 
-    /// Returns `true` if the task continues although `input` has failed.
+    /// Returns `true` if the job continues although `input` has failed.
     pub(crate) fn accepts_failure_of(&self, input: CompactId) -> bool {
         self.forward().is_none() && self.outcomes().binary_search(&input).is_ok()
     }
 
-    /// Returns the distinct tasks whose results the handler receives, in ascending order.
+    /// Returns the distinct jobs whose results the handler receives, in ascending order.
     pub(crate) fn outputs(&self) -> Vec<CompactId> {
-        distinct(self.placeholders().iter().map(|(_, task)| *task))
+        distinct(self.placeholders().iter().map(|(_, job)| *job))
     }
 
-    /// Returns the distinct tasks that must be done before the handler runs, in ascending order.
+    /// Returns the distinct jobs that must be done before the handler runs, in ascending order.
     pub(crate) fn inputs(&self) -> Vec<CompactId> {
-        distinct(self.placeholders().iter().map(|(_, task)| task).chain(self.after()).copied())
+        distinct(self.placeholders().iter().map(|(_, job)| job).chain(self.after()).copied())
     }
 
-    /// Returns `true` if the task waits for `input` without needing its result.
+    /// Returns `true` if the job waits for `input` without needing its result.
     pub(crate) fn only_follows(&self, input: CompactId) -> bool {
         (self.placeholders().is_empty() || self.after().contains(&input))
             && self.forward().is_none()
-            && self.placeholders().iter().all(|(_, task)| *task != input)
+            && self.placeholders().iter().all(|(_, job)| *job != input)
     }
 
-    /// Returns the task whose outcome becomes the outcome of this one.
+    /// Returns the job whose outcome becomes the outcome of this one.
     pub(crate) fn forward(&self) -> Option<CompactId> {
         Some(self.0.as_ref()?.forward.as_ref()?.0)
     }
@@ -117,7 +117,7 @@ impl Links {
         self.0.as_ref().and_then(|links| links.forward.as_ref()).map_or("", |(_, worker)| worker)
     }
 
-    /// Returns the name of the task that is submitted with the dead letter, or an empty string.
+    /// Returns the name of the job that is submitted with the dead letter, or an empty string.
     pub(crate) fn on_failure(&self) -> &str {
         self.0.as_ref().map_or("", |stored| &stored.on_failure)
     }
@@ -130,16 +130,16 @@ impl Links {
         self.0.as_ref().is_some_and(|stored| stored.submit_once)
     }
 
-    /// Returns `true` if the task depends on any other task.
+    /// Returns `true` if the job depends on any other job.
     pub(crate) fn has_dependencies(&self) -> bool {
         !self.placeholders().is_empty() || !self.after().is_empty() || self.forward().is_some()
     }
 
-    /// Returns the task's inputs, followed by the task whose output its handler has returned.
+    /// Returns the job's inputs, followed by the job whose output its handler has returned.
     pub(crate) fn dependencies(&self) -> Vec<CompactId> {
-        let mut tasks = self.inputs();
-        tasks.extend(self.forward());
-        tasks
+        let mut jobs = self.inputs();
+        jobs.extend(self.forward());
+        jobs
     }
 
     /// Returns the dependencies for the header of a result with `result_len` bytes. Returns none
@@ -158,7 +158,7 @@ impl Links {
         Stored { forward, ..self.to_stored() }.into()
     }
 
-    /// Returns the links of a task that need not wait for the sorted `done` tasks.
+    /// Returns the links of a job that need not wait for the sorted `done` jobs.
     pub(crate) fn without_after(&self, done: &[CompactId]) -> Links {
         let mut stored = self.to_stored();
         stored.after.retain(|input| done.binary_search(input).is_err());
@@ -190,21 +190,21 @@ impl From<Stored> for Links {
     }
 }
 
-fn distinct(tasks: impl Iterator<Item = CompactId>) -> Vec<CompactId> {
-    let mut tasks: Vec<_> = tasks.collect();
-    tasks.sort_unstable();
-    tasks.dedup();
-    tasks
+fn distinct(jobs: impl Iterator<Item = CompactId>) -> Vec<CompactId> {
+    let mut jobs: Vec<_> = jobs.collect();
+    jobs.sort_unstable();
+    jobs.dedup();
+    jobs
 }
 
-impl TaskHead {
-    /// Returns the tasks that must have a result before this waiting task can continue.
+impl JobHead {
+    /// Returns the jobs that must have a result before this waiting job can continue.
     ///
-    /// A task that has been assigned no longer waits for its inputs, because they were all done.
-    /// The exception is a task with outcomes, because an input that had failed can be retried.
+    /// A job that has been assigned no longer waits for its inputs, because they were all done.
+    /// The exception is a job with outcomes, because an input that had failed can be retried.
     pub(crate) fn awaited(&self) -> Vec<CompactId> {
         match self.options.links.forward() {
-            Some(task) => vec![task],
+            Some(job) => vec![job],
             None if self.scheduling.assignments == 0 => self.options.links.inputs(),
             None if !self.options.links.outcomes().is_empty() => self.options.links.outputs(),
             None => Vec::new(),

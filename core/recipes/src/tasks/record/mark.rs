@@ -3,16 +3,16 @@
 //! The mark is a field of the assignment's header. Its stored form includes two further changes to
 //! that header:
 //!
-//! - The attempt becomes the last one and counts as started, so a master that reclaims the task
+//! - The attempt becomes the last one and counts as started, so a master that reclaims the job
 //!   creates a dead letter instead of running it again.
 //! - `offer` and `ordinary` are cleared. Every later assignment sets one of them, so a mark that
 //!   was copied into such an assignment has no effect.
 
 use serde::{Deserialize, Serialize};
 
-use super::{Scheduling, TaskHead, is_default};
+use super::{JobHead, Scheduling, is_default};
 
-/// A cancellation that takes effect once the task's handler has ended.
+/// A cancellation that takes effect once the job's handler has ended.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Mark {
@@ -25,23 +25,23 @@ pub(crate) struct Mark {
     pub(crate) at_ms: i64,
     #[serde(rename = "then", skip_serializing_if = "is_default")]
     pub(crate) sequel: Sequel,
-    /// The task's own limit on attempts, which the marked header no longer shows.
+    /// The job's own limit on attempts, which the marked header no longer shows.
     #[serde(rename = "max")]
     max_attempts: Option<u32>,
 }
 
-/// The action to take on a marked task once its handler has ended.
+/// The action to take on a marked job once its handler has ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(crate) enum Sequel {
-    /// The task becomes a dead letter.
+    /// The job becomes a dead letter.
     #[default]
     Letter,
-    /// The task has been retried since, and returns to the queue.
+    /// The job has been retried since, and returns to the queue.
     Retry,
-    /// The task has been deleted since, and leaves no record.
+    /// The job has been deleted since, and leaves no record.
     Forget,
-    /// The task was deleted without being cancelled, so it also submits no `on_failure` task.
+    /// The job was deleted without being cancelled, so it also submits no `on_failure` job.
     Purge,
 }
 
@@ -58,14 +58,14 @@ impl Mark {
     }
 }
 
-impl TaskHead {
+impl JobHead {
     /// Returns the mark of an assignment, if it has one.
     pub(crate) fn mark(&self) -> Option<&Mark> {
         self.cancelled.as_deref().filter(|_| !self.scheduling.offer && !self.scheduling.ordinary)
     }
 
     /// Returns the header of an assignment with `mark`. Its progress report must be deleted too.
-    pub(crate) fn marked(self, mark: Mark) -> TaskHead {
+    pub(crate) fn marked(self, mark: Mark) -> JobHead {
         let mut head = self.unmarked();
         let max_attempts = head.options.max_attempts.replace(head.attempt);
         head.cancelled = Some(Box::new(Mark { max_attempts, ..mark }));
@@ -76,8 +76,8 @@ impl TaskHead {
         head
     }
 
-    /// Returns the header without a mark, and with the task's own limit on attempts.
-    pub(crate) fn unmarked(mut self) -> TaskHead {
+    /// Returns the header without a mark, and with the job's own limit on attempts.
+    pub(crate) fn unmarked(mut self) -> JobHead {
         if let Some(mark) = self.cancelled.take() {
             self.options.max_attempts = mark.max_attempts;
         }
@@ -92,8 +92,8 @@ mod tests {
     use crate::base::stored_form::assert_stored;
     use crate::tasks::record::assigned_head;
 
-    fn marked() -> TaskHead {
-        let mut head = TaskHead { attempt: 2, ..TaskHead::default() };
+    fn marked() -> JobHead {
+        let mut head = JobHead { attempt: 2, ..JobHead::default() };
         head.options.max_attempts = Some(5);
         head.scheduling.offer = true;
         let head = head.marked(Mark::new("obsolete", "first", 7, Sequel::Letter));

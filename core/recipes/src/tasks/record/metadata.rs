@@ -1,4 +1,4 @@
-//! The strings that a submitter attaches to a task. The queue stores them and never reads them.
+//! The strings that a submitter attaches to a job. The queue stores them and never reads them.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use pinfold_client::Error;
 
 use crate::base::session::invalid_argument;
 
-/// The maximum size of a task's metadata, in bytes of JSON.
+/// The maximum size of a job's metadata, in bytes of JSON.
 pub const MAX_METADATA: usize = 4_096;
 
 pub(crate) type Metadata = BTreeMap<String, String>;

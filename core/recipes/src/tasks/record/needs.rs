@@ -1,10 +1,10 @@
-//! The codec of the `needs` field, which stores a task's function, abilities, limit and links.
+//! The codec of the `needs` field, which stores a job's task, abilities, limit and links.
 //!
-//! A worker only receives a task if it advertises every entry of that list. The function, the limit
+//! A worker only receives a job if it advertises every entry of that list. The task, the limit
 //! and the links have no other stored form than these entries:
 //!
 //! ```text
-//! resize()         the function, which a worker that has it advertises as an ability
+//! resize()         the task, which a worker that has it advertises as an ability
 //! limit:{...}      a `KeyLimit` as JSON
 //! workflow:{...}   the `Links` as JSON
 //! ```
@@ -22,44 +22,44 @@ use super::links::Links;
 const LIMIT_PREFIX: &str = "limit:";
 const LINKS_PREFIX: &str = "workflow:";
 
-/// The suffix that marks an ability as a function. An ability that consists only of this suffix
-/// stands for the function that runs unnamed tasks.
-const FUNCTION_SUFFIX: &str = "()";
+/// The suffix that marks an ability as a task. An ability that consists only of this suffix
+/// stands for the task that runs unnamed jobs.
+const TASK_SUFFIX: &str = "()";
 
-/// Returns the ability that represents the function `name`. Tasks for this function list the same
+/// Returns the ability that represents the task `name`. Jobs for this function list the same
 /// string in their needs.
-pub(crate) fn function_ability(name: &str) -> String {
-    format!("{name}{FUNCTION_SUFFIX}")
+pub(crate) fn task_ability(name: &str) -> String {
+    format!("{name}{TASK_SUFFIX}")
 }
 
-/// Returns `true` if `entry` has the form of a function, a limit or links.
+/// Returns `true` if `entry` has the form of a task, a limit or links.
 pub(crate) fn is_reserved(entry: &str) -> bool {
     let has_object = |prefix| entry.strip_prefix(prefix).is_some_and(|json| json.starts_with('{'));
-    entry.ends_with(FUNCTION_SUFFIX) || has_object(LIMIT_PREFIX) || has_object(LINKS_PREFIX)
+    entry.ends_with(TASK_SUFFIX) || has_object(LIMIT_PREFIX) || has_object(LINKS_PREFIX)
 }
 
-/// Separates the names of functions from the other abilities of a worker.
-pub(crate) fn split_functions(list: &[String]) -> (Vec<&str>, Vec<&str>) {
-    let functions = list.iter().filter_map(|item| item.strip_suffix(FUNCTION_SUFFIX));
-    let others = list.iter().filter(|item| !item.ends_with(FUNCTION_SUFFIX));
-    (functions.collect(), others.map(String::as_str).collect())
+/// Separates the names of tasks from the other abilities of a worker.
+pub(crate) fn split_tasks(list: &[String]) -> (Vec<&str>, Vec<&str>) {
+    let tasks = list.iter().filter_map(|item| item.strip_suffix(TASK_SUFFIX));
+    let others = list.iter().filter(|item| !item.ends_with(TASK_SUFFIX));
+    (tasks.collect(), others.map(String::as_str).collect())
 }
 
-/// The function and abilities that a worker must advertise in order to run a task.
+/// The task and abilities that a worker must advertise in order to run a job.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
 #[serde(from = "Vec<String>")]
 pub(crate) struct Needs {
     entries: Arc<[String]>,
-    /// The position of the entry that names the function.
-    function: Option<usize>,
+    /// The position of the entry that names the task.
+    task: Option<usize>,
 }
 
 impl Needs {
-    /// Returns the needs of a task with these abilities. An unnamed task has an empty `function`.
-    pub(crate) fn new(function: &str, abilities: &[String]) -> Needs {
+    /// Returns the needs of a job with these abilities. An unnamed job has an empty `task`.
+    pub(crate) fn new(task: &str, abilities: &[String]) -> Needs {
         let mut entries = abilities.to_vec();
-        if !function.is_empty() {
-            entries.push(function_ability(function));
+        if !task.is_empty() {
+            entries.push(task_ability(task));
         }
         entries.sort_unstable();
         entries.dedup();
@@ -70,35 +70,35 @@ impl Needs {
         self.entries.is_empty()
     }
 
-    /// Returns the name of the function, or an empty string if the task is unnamed.
-    pub(crate) fn function(&self) -> &str {
-        self.function.and_then(|at| self.entries[at].strip_suffix(FUNCTION_SUFFIX)).unwrap_or("")
+    /// Returns the name of the task, or an empty string if the job is unnamed.
+    pub(crate) fn task(&self) -> &str {
+        self.task.and_then(|at| self.entries[at].strip_suffix(TASK_SUFFIX)).unwrap_or("")
     }
 
-    /// Returns the abilities that the task requires besides its function.
+    /// Returns the abilities that the job requires besides its task.
     pub(crate) fn abilities(&self) -> impl Iterator<Item = &str> {
-        let function = self.function.filter(|_| !self.function().is_empty());
-        let others = self.entries.iter().enumerate().filter(move |(at, _)| Some(*at) != function);
+        let task = self.task.filter(|_| !self.task().is_empty());
+        let others = self.entries.iter().enumerate().filter(move |(at, _)| Some(*at) != task);
         others.map(|(_, ability)| ability.as_str())
     }
 
-    /// Returns the function and the abilities in the form in which a worker advertises them.
+    /// Returns the task and the abilities in the form in which a worker advertises them.
     pub(crate) fn as_slice(&self) -> &[String] {
         &self.entries
     }
 
-    /// Returns `true` if `abilities` includes the function. A worker that declares no functions is
-    /// assumed to handle unnamed tasks.
-    pub(crate) fn function_is_in(&self, abilities: &[String]) -> bool {
-        let mut functions =
-            abilities.iter().filter_map(|item| item.strip_suffix(FUNCTION_SUFFIX)).peekable();
-        let name = self.function();
-        (name.is_empty() && functions.peek().is_none()) || functions.any(|item| item == name)
+    /// Returns `true` if `abilities` includes the task. A worker that declares no tasks is
+    /// assumed to handle unnamed jobs.
+    pub(crate) fn task_is_in(&self, abilities: &[String]) -> bool {
+        let mut tasks =
+            abilities.iter().filter_map(|item| item.strip_suffix(TASK_SUFFIX)).peekable();
+        let name = self.task();
+        (name.is_empty() && tasks.peek().is_none()) || tasks.any(|item| item == name)
     }
 
-    /// Returns `true` if a worker with these abilities can run the task.
+    /// Returns `true` if a worker with these abilities can run the job.
     pub(crate) fn are_met_by(&self, abilities: &[String]) -> bool {
-        self.entries.iter().all(|need| abilities.contains(need)) && self.function_is_in(abilities)
+        self.entries.iter().all(|need| abilities.contains(need)) && self.task_is_in(abilities)
     }
 
     /// Removes the first entry that `parse` accepts, and returns its value.
@@ -112,8 +112,8 @@ impl Needs {
 
 impl From<Vec<String>> for Needs {
     fn from(entries: Vec<String>) -> Needs {
-        let function = entries.iter().position(|entry| entry.ends_with(FUNCTION_SUFFIX));
-        Needs { entries: entries.into(), function }
+        let task = entries.iter().position(|entry| entry.ends_with(TASK_SUFFIX));
+        Needs { entries: entries.into(), task }
     }
 }
 
@@ -133,7 +133,7 @@ fn to_entry(prefix: &str, value: &impl Serialize) -> String {
 }
 
 impl KeyLimit {
-    /// Parses an entry of a task's needs. Returns `None` if the entry is an ordinary ability.
+    /// Parses an entry of a job's needs. Returns `None` if the entry is an ordinary ability.
     pub(crate) fn from_need(need: &str) -> Option<KeyLimit> {
         parse_entry(LIMIT_PREFIX, need)
     }
@@ -144,7 +144,7 @@ impl KeyLimit {
 }
 
 impl Links {
-    /// Parses an entry of a task's needs. Returns `None` if the entry is an ordinary ability.
+    /// Parses an entry of a job's needs. Returns `None` if the entry is an ordinary ability.
     pub(crate) fn from_need(need: &str) -> Option<Links> {
         parse_entry(LINKS_PREFIX, need)
     }
@@ -196,7 +196,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::tasks::record::TaskHead;
+    use crate::tasks::record::JobHead;
     use crate::tasks::record::compact::CompactId;
 
     fn list(all: &[&str]) -> Vec<String> {
@@ -204,9 +204,9 @@ mod tests {
     }
 
     #[test]
-    fn task_only_matches_workers_with_its_function() {
+    fn job_only_matches_workers_with_its_task() {
         let [plain, resize] = ["", "resize"].map(|name| Needs::new(name, &list(&["gpu"])));
-        assert_eq!((plain.function(), resize.function()), ("", "resize"));
+        assert_eq!((plain.task(), resize.task()), ("", "resize"));
         assert_eq!(resize.abilities().collect::<Vec<_>>(), ["gpu"]);
         for (abilities, runs_plain, runs_resize) in [
             (&["gpu"][..], true, false),
@@ -222,9 +222,9 @@ mod tests {
     }
 
     #[test]
-    fn function_limit_and_links_are_stored_as_sorted_entries() {
+    fn task_limit_and_links_are_stored_as_sorted_entries() {
         let id = |name| CompactId::parse(name).expect("valid task ID");
-        let mut head = TaskHead { attempt: 1, ..TaskHead::default() };
+        let mut head = JobHead { attempt: 1, ..JobHead::default() };
         let limit = KeyLimit { key: "a()".to_owned(), max_running: 3, ..KeyLimit::default() };
         head.options.needs = Needs::new("sum", &list(&["gpu", "x86"]));
         head.options.key_limit = Some(Arc::new(limit));
@@ -233,7 +233,7 @@ mod tests {
         let links = r#"workflow:{"outputs":[[9,"t-07"]],"after":["t-05"],"on_failure":"alert()"}"#;
         let stored = json!({ "attempt": 1, "needs": ["gpu", limit, "sum()", links, "x86"] });
         assert_eq!(serde_json::to_value(&head).expect("valid JSON"), stored);
-        assert_eq!(serde_json::from_value::<TaskHead>(stored).expect("valid header"), head);
+        assert_eq!(serde_json::from_value::<JobHead>(stored).expect("valid header"), head);
     }
 
     #[test]
@@ -246,7 +246,7 @@ mod tests {
             r#"workflow:{"unless":["t-1"]}"#,
         ] {
             let stored = json!({ "attempt": 1, "needs": [entry] });
-            let options = serde_json::from_value::<TaskHead>(stored).expect("valid header").options;
+            let options = serde_json::from_value::<JobHead>(stored).expect("valid header").options;
             assert_eq!(options.needs.as_slice(), [entry]);
             assert!(options.key_limit.is_none() && options.links.is_empty(), "{entry}");
         }

@@ -1,6 +1,6 @@
 //! Finds the placeholders of a JSON payload, given their JSON pointers (RFC 6901).
 //!
-//! A task stores byte positions. A worker can then insert the results without parsing the payload,
+//! A job stores byte positions. A worker can then insert the results without parsing the payload,
 //! and every other value reaches the handler exactly as it was submitted.
 
 use std::collections::HashMap;
@@ -31,8 +31,7 @@ pub(crate) fn find_placeholders(
     let not_json = |error| format!("a payload with inputs must be JSON: {error}");
     serde_json::from_slice::<IgnoredAny>(payload).map_err(not_json)?;
     let mut wanted = HashMap::with_capacity(inputs.len());
-    if let Some((pointer, _)) = inputs.iter().find(|(at, task)| wanted.insert(*at, *task).is_some())
-    {
+    if let Some((pointer, _)) = inputs.iter().find(|(at, job)| wanted.insert(*at, *job).is_some()) {
         return Err(format!("two inputs have the pointer {pointer:?}"));
     }
 
@@ -79,15 +78,15 @@ pub(crate) fn find_placeholders(
                 }
             }
             // Outside a string, this letter only occurs in `null`.
-            b'n' => found.extend(wanted.remove(pointer.as_str()).map(|task| (at, task))),
+            b'n' => found.extend(wanted.remove(pointer.as_str()).map(|job| (at, job))),
             _ => {}
         }
         at = end;
     }
 
     match inputs.iter().find(|(pointer, _)| wanted.contains_key(pointer)) {
-        Some((pointer, task)) => {
-            Err(format!("the payload must have null at {pointer:?}, for input {}", task.expand()))
+        Some((pointer, job)) => {
+            Err(format!("the payload must have null at {pointer:?}, for input {}", job.expand()))
         }
         None => Ok(found),
     }
@@ -98,8 +97,8 @@ mod tests {
     use super::*;
 
     fn positions(payload: &str, pointers: &[&str]) -> Result<Vec<usize>, String> {
-        let task = CompactId::parse("t-1").expect("valid task ID");
-        let inputs: Vec<_> = pointers.iter().map(|pointer| (*pointer, task)).collect();
+        let job = CompactId::parse("t-1").expect("valid task ID");
+        let inputs: Vec<_> = pointers.iter().map(|pointer| (*pointer, job)).collect();
         Ok(find_placeholders(payload.as_bytes(), &inputs)?
             .into_iter()
             .map(|(offset, _)| offset)

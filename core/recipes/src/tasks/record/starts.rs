@@ -22,11 +22,11 @@ use pinfold_client::Stat;
 use serde::{Deserialize, Serialize};
 
 use crate::base::payload::decode;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// The set of assignments that a worker has started.
 ///
-/// Workers usually start tasks in the order of assignment, so the record stays short at any
+/// Workers usually start jobs in the order of assignment, so the record stays short at any
 /// capacity.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StartRecord {
@@ -37,29 +37,29 @@ pub(crate) struct StartRecord {
     /// `None`, the record extends to all of them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) last: Option<String>,
-    /// The tasks that have not been started, although their assignments are not newer than
+    /// The jobs that have not been started, although their assignments are not newer than
     /// `through_czxid`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) except: BTreeSet<String>,
 }
 
 impl StartRecord {
-    /// Returns `true` if the assignment of `task` that was created at `czxid` has been started.
-    pub(crate) fn covers(&self, task: &TaskId, czxid: i64) -> bool {
-        self.reaches(task, czxid) && !self.except.contains(task.as_str())
+    /// Returns `true` if the assignment of `job` that was created at `czxid` has been started.
+    pub(crate) fn covers(&self, job: &JobId, czxid: i64) -> bool {
+        self.reaches(job, czxid) && !self.except.contains(job.as_str())
     }
 
     /// Moves the end of the record to an assignment, unless the record already reaches it.
-    pub(crate) fn extend_to(&mut self, task: &TaskId, czxid: i64) {
-        if !self.reaches(task, czxid) {
+    pub(crate) fn extend_to(&mut self, job: &JobId, czxid: i64) {
+        if !self.reaches(job, czxid) {
             self.through_czxid = czxid;
-            self.last = Some(task.to_string());
+            self.last = Some(job.to_string());
         }
     }
 
-    fn reaches(&self, task: &TaskId, czxid: i64) -> bool {
+    fn reaches(&self, job: &JobId, czxid: i64) -> bool {
         match &self.last {
-            Some(last) => (czxid, task.as_str()) <= (self.through_czxid, last.as_str()),
+            Some(last) => (czxid, job.as_str()) <= (self.through_czxid, last.as_str()),
             None => czxid <= self.through_czxid,
         }
     }
@@ -81,8 +81,8 @@ mod tests {
     use super::*;
     use crate::base::stored_form::assert_stored;
 
-    fn id(name: &str) -> TaskId {
-        TaskId::parse(name).unwrap()
+    fn id(name: &str) -> JobId {
+        JobId::parse(name).unwrap()
     }
 
     /// Returns which of three assignments with `czxid` the record covers.

@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use crate::tasks::record::needs::function_ability;
-use crate::tasks::record::{Cause, TaskId, WorkerHead};
+use crate::tasks::record::needs::task_ability;
+use crate::tasks::record::{Cause, JobId, WorkerHead};
 
 /// The configuration of a [`Worker`](crate::Worker).
 #[derive(Clone, Debug)]
@@ -11,14 +11,14 @@ pub struct WorkerOptions {
     /// The ID of the worker. It must be a valid znode name and unique among the queue's workers. If
     /// it is empty, a unique ID is generated.
     pub id: String,
-    /// The maximum number of tasks that the worker runs at once.
+    /// The maximum number of jobs that the worker runs at once.
     pub capacity: u32,
-    /// The abilities of the worker. The worker only receives a task if this list includes
-    /// everything that the task needs.
+    /// The abilities of the worker. The worker only receives a job if this list includes
+    /// everything that the job needs.
     ///
-    /// An ability such as `resize()` declares that the worker has a function for tasks named
+    /// An ability such as `resize()` declares that the worker has a function for jobs named
     /// `resize`. [`crate::Functions::abilities`] returns these abilities for a set of functions. If
-    /// the worker declares any function, it must also declare `()` to receive unnamed tasks.
+    /// the worker declares any function, it must also declare `()` to receive unnamed jobs.
     pub abilities: Vec<String>,
 }
 
@@ -30,15 +30,15 @@ impl Default for WorkerOptions {
 }
 
 impl WorkerOptions {
-    /// Returns the options for a worker with the given ID that runs up to `capacity` tasks at once.
+    /// Returns the options for a worker with the given ID that runs up to `capacity` jobs at once.
     pub fn new(id: impl Into<String>, capacity: u32) -> WorkerOptions {
         WorkerOptions { id: id.into(), capacity, abilities: Vec::new() }
     }
 
-    /// Adds the abilities that a worker needs to receive the tasks with these names.
+    /// Adds the abilities that a worker needs to receive the jobs with these names.
     #[must_use]
     pub fn with_functions<'a>(mut self, names: impl IntoIterator<Item = &'a str>) -> WorkerOptions {
-        self.abilities.extend(names.into_iter().map(function_ability));
+        self.abilities.extend(names.into_iter().map(task_ability));
         self
     }
 
@@ -48,36 +48,36 @@ impl WorkerOptions {
     }
 }
 
-/// A task that has been assigned to this worker.
+/// A job that has been assigned to this worker.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Assignment {
-    /// The ID of the task.
-    pub task: TaskId,
+    /// The ID of the job.
+    pub task: JobId,
     /// The payload that was submitted.
     pub payload: Bytes,
     /// The attempt number, starting at 1.
     pub attempt: u32,
-    /// The fencing token, which increases each time the task is assigned. Different tasks can have
+    /// The fencing token, which increases each time the job is assigned. Different jobs can have
     /// the same token.
     pub token: i64,
-    /// The name of the function that should run the task. Empty if the task has no name.
+    /// The name of the task that should run the job. Empty if the job has no name.
     pub name: String,
 }
 
-/// A reference to a task that a worker holds.
+/// A reference to a job that a worker holds.
 ///
-/// A [`TaskId`] matches the worker's current assignment of that task. An [`Assignment`] or a
-/// `(TaskId, token)` pair matches one specific assignment, and never a later assignment of the same
-/// task to the same worker.
-pub trait TaskRef {
-    /// Returns the ID of the task.
-    fn task(&self) -> &TaskId;
+/// A [`JobId`] matches the worker's current assignment of that job. An [`Assignment`] or a
+/// `(JobId, token)` pair matches one specific assignment, and never a later assignment of the same
+/// job to the same worker.
+pub trait JobRef {
+    /// Returns the ID of the job.
+    fn job(&self) -> &JobId;
     /// Returns the fencing token of the assignment, or `None` to match the current assignment.
     fn token(&self) -> Option<i64>;
 }
 
-impl TaskRef for TaskId {
-    fn task(&self) -> &TaskId {
+impl JobRef for JobId {
+    fn job(&self) -> &JobId {
         self
     }
 
@@ -86,8 +86,8 @@ impl TaskRef for TaskId {
     }
 }
 
-impl TaskRef for Assignment {
-    fn task(&self) -> &TaskId {
+impl JobRef for Assignment {
+    fn job(&self) -> &JobId {
         &self.task
     }
 
@@ -96,8 +96,8 @@ impl TaskRef for Assignment {
     }
 }
 
-impl TaskRef for (TaskId, i64) {
-    fn task(&self) -> &TaskId {
+impl JobRef for (JobId, i64) {
+    fn job(&self) -> &JobId {
         &self.0
     }
 
@@ -109,8 +109,8 @@ impl TaskRef for (TaskId, i64) {
 /// A failed attempt, returned by [`crate::internal::HostHandle::next_failure`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FailedAttempt {
-    /// The ID of the task.
-    pub task: TaskId,
+    /// The ID of the job.
+    pub job: JobId,
     /// The attempt number, starting at 1.
     pub attempt: u32,
     /// A human-readable description of the failure.
@@ -122,13 +122,13 @@ pub struct FailedAttempt {
 /// An event reported by a [`Worker`](crate::Worker).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WorkerEvent {
-    /// A task has been assigned to the worker. If [`Worker::next`](crate::Worker::next) returned
+    /// A job has been assigned to the worker. If [`Worker::next`](crate::Worker::next) returned
     /// the event, the attempt has started.
     Assigned(Assignment),
-    /// The worker has lost a task that it had started, and must stop working on it.
+    /// The worker has lost a job that it had started, and must stop working on it.
     Revoked {
-        /// The ID of the task.
-        task: TaskId,
+        /// The ID of the job.
+        task: JobId,
         /// The fencing token of the revoked assignment.
         token: i64,
         /// The cause of the revocation, such as a cancellation or a missed deadline. It is
@@ -138,8 +138,8 @@ pub enum WorkerEvent {
         /// A human-readable description of the cause.
         reason: String,
     },
-    /// The session has ended or is about to expire. All tasks were revoked before this event.
+    /// The session has ended or is about to expire. All jobs were revoked before this event.
     SessionLost,
-    /// The worker has registered again after losing its session, and holds no tasks.
+    /// The worker has registered again after losing its session, and holds no jobs.
     SessionRenewed,
 }

@@ -1,4 +1,4 @@
-//! Dispatch by task name, which lets one worker run several kinds of tasks.
+//! Dispatch by job name, which lets one worker run several kinds of jobs.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,33 +9,33 @@ use pinfold_client::Error;
 
 use crate::base::session::invalid_argument;
 use crate::tasks::operations::settlement::Failure;
-use crate::tasks::record::needs::function_ability;
+use crate::tasks::record::needs::task_ability;
 use crate::tasks::worker::assignment::Assignment;
 use crate::tasks::worker::handler::Handler;
 
-type Function = Box<dyn Fn(Assignment) -> BoxFuture<'static, Result<Bytes, Failure>> + Send + Sync>;
+type Control = Box<dyn Fn(Assignment) -> BoxFuture<'static, Result<Bytes, Failure>> + Send + Sync>;
 
-/// A [`Handler`] that dispatches each task to the function registered under the task's
+/// A [`Handler`] that dispatches each job to the function registered under the job's
 /// [name](crate::TaskOptions::name).
 ///
 /// ```no_run
 /// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {
 /// use pinfold_recipes::{Assignment, Functions, Worker, WorkerOptions};
 ///
-/// let functions = Functions::new("shout", async |task: Assignment| {
-///     Ok(task.payload.to_ascii_uppercase().into())
+/// let functions = Functions::new("shout", async |job: Assignment| {
+///     Ok(job.payload.to_ascii_uppercase().into())
 /// })
-/// .with("count", async |task: Assignment| Ok(task.payload.len().to_string().into()))?;
+/// .with("count", async |job: Assignment| Ok(job.payload.len().to_string().into()))?;
 /// let options = WorkerOptions::new("w1", 4);
 /// let options = WorkerOptions { abilities: functions.abilities(), ..options };
 /// Worker::start(&client, "/app", options).await?.serve(functions).await;
 /// # Ok(())
 /// # }
 /// ```
-pub struct Functions(BTreeMap<String, Function>);
+pub struct Functions(BTreeMap<String, Control>);
 
 impl Functions {
-    /// Creates a set with one function. A function with an empty name handles unnamed tasks.
+    /// Creates a set with one function. A function with an empty name handles unnamed jobs.
     pub fn new(name: impl Into<String>, handler: impl Handler) -> Functions {
         Functions(BTreeMap::from([(name.into(), boxed(handler))]))
     }
@@ -57,9 +57,9 @@ impl Functions {
         Ok(self)
     }
 
-    /// Returns the abilities that a worker must advertise to receive tasks for these functions.
+    /// Returns the abilities that a worker must advertise to receive jobs for these functions.
     pub fn abilities(&self) -> Vec<String> {
-        self.0.keys().map(|name| function_ability(name)).collect()
+        self.0.keys().map(|name| task_ability(name)).collect()
     }
 }
 
@@ -70,18 +70,18 @@ impl std::fmt::Debug for Functions {
 }
 
 impl Handler for Functions {
-    async fn handle(&self, task: Assignment) -> Result<Bytes, Failure> {
-        match self.0.get(&task.name) {
-            Some(function) => function(task).await,
-            None => Err(Failure::from(format!("the worker has no function {:?}", task.name))),
+    async fn handle(&self, job: Assignment) -> Result<Bytes, Failure> {
+        match self.0.get(&job.name) {
+            Some(function) => function(job).await,
+            None => Err(Failure::from(format!("the worker has no function {:?}", job.name))),
         }
     }
 }
 
-fn boxed(handler: impl Handler) -> Function {
+fn boxed(handler: impl Handler) -> Control {
     let handler = Arc::new(handler);
-    Box::new(move |task| {
+    Box::new(move |job| {
         let handler = Arc::clone(&handler);
-        Box::pin(async move { handler.handle(task).await })
+        Box::pin(async move { handler.handle(job).await })
     })
 }

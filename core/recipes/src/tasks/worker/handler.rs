@@ -1,4 +1,4 @@
-//! Runs a worker's tasks with a handler, and isolates the worker from handler failures and panics.
+//! Runs a worker's jobs with a handler, and isolates the worker from handler failures and panics.
 
 use std::any::Any;
 use std::collections::HashMap;
@@ -14,14 +14,14 @@ use crate::tasks::worker::assignment::{Assignment, WorkerEvent};
 use crate::tasks::worker::host::HostHandle;
 use crate::tasks::worker::worker::Worker;
 
-/// An asynchronous function that runs tasks. It may be called for several tasks concurrently.
+/// An asynchronous function that runs jobs. It may be called for several jobs concurrently.
 ///
 /// This trait is implemented for closures that take an [`Assignment`] and return a future.
 pub trait Handler: Send + Sync + 'static {
-    /// Runs a task and returns its result, or the reason why the attempt failed.
+    /// Runs a job and returns its result, or the reason why the attempt failed.
     ///
-    /// If the worker loses the task, the future is dropped at its next `.await`.
-    fn handle(&self, task: Assignment) -> impl Future<Output = Result<Bytes, Failure>> + Send;
+    /// If the worker loses the job, the future is dropped at its next `.await`.
+    fn handle(&self, job: Assignment) -> impl Future<Output = Result<Bytes, Failure>> + Send;
 }
 
 impl<H, F> Handler for H
@@ -29,8 +29,8 @@ where
     H: Fn(Assignment) -> F + Send + Sync + 'static,
     F: Future<Output = Result<Bytes, Failure>> + Send,
 {
-    fn handle(&self, task: Assignment) -> impl Future<Output = Result<Bytes, Failure>> + Send {
-        self(task)
+    fn handle(&self, job: Assignment) -> impl Future<Output = Result<Bytes, Failure>> + Send {
+        self(job)
     }
 }
 
@@ -47,31 +47,31 @@ impl Drop for TakenSlot<'_> {
 }
 
 /// The slot of a running handler, and the handle that aborts it.
-struct RunningTask<'a> {
+struct RunningJob<'a> {
     slot: TakenSlot<'a>,
     abort: AbortHandle,
 }
 
 impl Worker {
-    /// Runs `handler` for every assigned task and commits the outcome. Returns when the worker has
+    /// Runs `handler` for every assigned job and commits the outcome. Returns when the worker has
     /// stopped.
     ///
     /// Each call to the handler runs in its own Tokio task. If the handler panics or
     /// [`Worker::complete`] rejects its result, the attempt fails with that reason and the worker
     /// continues.
     ///
-    /// At most `capacity` handlers run at once. The handler of a revoked task is aborted, and
+    /// At most `capacity` handlers run at once. The handler of a revoked job is aborted, and
     /// counts until it has reached its next `.await`.
     ///
     /// This method consumes the events of [`Worker::next`]. Dropping the future aborts the running
-    /// handlers, but their tasks stay assigned until the worker is stopped.
+    /// handlers, but their jobs stay assigned until the worker is stopped.
     ///
     /// ```no_run
     /// # async fn doc(client: pinfold_client::Client) -> Result<(), pinfold_client::Error> {
     /// use pinfold_recipes::{Assignment, Worker, WorkerOptions};
     ///
     /// let worker = Worker::start(&client, "/app", WorkerOptions::new("w1", 4)).await?;
-    /// worker.serve(async |task: Assignment| Ok(task.payload.to_ascii_uppercase().into())).await;
+    /// worker.serve(async |job: Assignment| Ok(job.payload.to_ascii_uppercase().into())).await;
     /// # Ok(())
     /// # }
     /// ```
@@ -79,7 +79,7 @@ impl Worker {
         let host = &**self.host();
         let handler = Arc::new(handler);
         let mut handlers = JoinSet::new();
-        let mut running = HashMap::<Id, RunningTask<'_>>::new();
+        let mut running = HashMap::<Id, RunningJob<'_>>::new();
         let mut starts = FuturesUnordered::new();
         let mut reports = FuturesUnordered::new();
 
@@ -92,9 +92,9 @@ impl Worker {
                         let slot = TakenSlot { host, assignment };
                         starts.push(async move { started.await.ok().map(|()| slot) });
                     }
-                    Some(WorkerEvent::Revoked { task, token, .. }) => {
-                        for RunningTask { slot, abort } in running.values() {
-                            if slot.assignment.token == token && slot.assignment.task == task {
+                    Some(WorkerEvent::Revoked { task: job, token, .. }) => {
+                        for RunningJob { slot, abort } in running.values() {
+                            if slot.assignment.token == token && slot.assignment.task == job {
                                 abort.abort();
                             }
                         }
@@ -102,22 +102,22 @@ impl Worker {
                     Some(_) => {}
                 },
                 Some(started) = starts.next() => {
-                    // The task may have been revoked since its start was recorded.
+                    // The job may have been revoked since its start was recorded.
                     let Some(slot) = started else { continue };
-                    let Some(task) = host.resolved(&slot.assignment) else { continue };
-                    job_log::started(&task.task, host.worker_id(), "its handler is being called");
+                    let Some(job) = host.resolved(&slot.assignment) else { continue };
+                    job_log::started(&job.task, host.worker_id(), "its handler is being called");
                     let handler = Arc::clone(&handler);
                     // Call the handler inside the spawned task, so that a panic before its first
                     // `.await` is also caught.
-                    let abort = handlers.spawn(async move { handler.handle(task).await });
-                    running.insert(abort.id(), RunningTask { slot, abort });
+                    let abort = handlers.spawn(async move { handler.handle(job).await });
+                    running.insert(abort.id(), RunningJob { slot, abort });
                 }
                 Some(ended) = handlers.join_next_with_id() => {
                     let (id, outcome) = match ended {
                         Ok((id, outcome)) => (id, outcome),
                         Err(error) => (error.id(), Err(join_failure(error))),
                     };
-                    if let Some(RunningTask { slot, .. }) = running.remove(&id) {
+                    if let Some(RunningJob { slot, .. }) = running.remove(&id) {
                         reports.push(self.report(slot.assignment.clone(), outcome));
                     }
                 }

@@ -1,4 +1,4 @@
-//! Shares a worker's task table between the worker loop and the application's calls.
+//! Shares a worker's job table between the worker loop and the application's calls.
 
 use std::convert::Infallible;
 use std::sync::atomic::AtomicBool;
@@ -9,40 +9,40 @@ use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::base::events::EventQueue;
-use crate::tasks::operations::settlement::{HeldTask, Settlement};
+use crate::tasks::operations::settlement::{HeldJob, Settlement};
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{Cause, ExclusiveSlots, TaskHead, TaskId};
+use crate::tasks::record::{Cause, ExclusiveSlots, JobHead, JobId};
 use crate::tasks::worker::assignment::{FailedAttempt, WorkerEvent};
 use crate::tasks::worker::prefetch::{Prefetch, TICK};
 use crate::tasks::worker::recent_results::RecentResults;
 use crate::tasks::worker::returning::Unconfirmed;
 use crate::tasks::worker::settler::Settlements;
-use crate::tasks::worker::table::TaskTable;
+use crate::tasks::worker::table::JobTable;
 
 /// The maximum number of limit keys in a registration, which must fit into one request.
 const MAX_LINGERING_KEYS: usize = 512;
-/// The maximum number of tasks in a registration.
-const MAX_LINGERING_TASKS: usize = 8_192;
+/// The maximum number of jobs in a registration.
+const MAX_LINGERING_JOBS: usize = 8_192;
 /// The number of ticks for which a stall is not logged. A handler may briefly block its host.
 const TICKS_BEFORE_WARNING: u64 = 4;
 
-/// The task table of a worker, and the signals that report its changes.
+/// The job table of a worker, and the signals that report its changes.
 #[derive(Debug)]
-pub(crate) struct HeldTasks {
-    table: Mutex<TaskTable>,
+pub(crate) struct HeldJobs {
+    table: Mutex<JobTable>,
     changed: Notify,
     /// Signals that a start must be recorded, or that inputs must be read.
     pub(crate) starting: Notify,
-    /// Signals that the table has begun to need [`TaskTable::check_handlers`].
+    /// Signals that the table has begun to need [`JobTable::check_handlers`].
     watched: Notify,
-    /// Signals that tasks have been interrupted.
+    /// Signals that jobs have been interrupted.
     pub(crate) interrupted: Notify,
-    /// The table's usable capacity. This also signals when the table has surplus tasks, and when
+    /// The table's usable capacity. This also signals when the table has surplus jobs, and when
     /// its prefetch depth, its lingering handlers or its abilities change.
     pub(crate) usable: watch::Sender<u32>,
     /// Whether the application runs each suspect in a process of its own.
     pub(crate) isolates: AtomicBool,
-    /// The room for tasks that need a process of their own, if the application limits it.
+    /// The room for jobs that need a process of their own, if the application limits it.
     pub(crate) exclusive: watch::Sender<Option<ExclusiveSlots>>,
     /// Whether the worker keeps its assignments while no server responds.
     pub(crate) outlasts_outages: AtomicBool,
@@ -52,10 +52,10 @@ pub(crate) struct HeldTasks {
     pub(super) unconfirmed: Unconfirmed,
 }
 
-impl HeldTasks {
-    pub(crate) fn new(capacity: u32, prefetch: Prefetch) -> HeldTasks {
-        HeldTasks {
-            table: Mutex::new(TaskTable::new(capacity, prefetch)),
+impl HeldJobs {
+    pub(crate) fn new(capacity: u32, prefetch: Prefetch) -> HeldJobs {
+        HeldJobs {
+            table: Mutex::new(JobTable::new(capacity, prefetch)),
             changed: Notify::new(),
             starting: Notify::new(),
             watched: Notify::new(),
@@ -70,37 +70,37 @@ impl HeldTasks {
         }
     }
 
-    /// Makes the current tasks count as unconfirmed, even after they have left the table.
+    /// Makes the current jobs count as unconfirmed, even after they have left the table.
     pub(super) fn require_confirmation(&self) {
-        if !self.read(TaskTable::is_empty) {
+        if !self.read(JobTable::is_empty) {
             self.unconfirmed.set(true);
         }
     }
 
-    /// Logs a warning if a stopping worker gives up any tasks.
+    /// Logs a warning if a stopping worker gives up any jobs.
     pub(super) fn warn_if_unconfirmed(&self, worker: &str) {
         self.require_confirmation();
         self.unconfirmed.warn(worker);
     }
 
     /// Tells the application about `settlement` if it is a failure.
-    pub(crate) fn announce_failure(&self, held_task: &HeldTask, settlement: &Settlement) {
+    pub(crate) fn announce_failure(&self, held_job: &HeldJob, settlement: &Settlement) {
         if let Settlement::Failed(failure) = settlement
             && let Some(failures) = self.failures.get()
         {
-            let task = held_task.task.clone();
-            let attempt = held_task.head.attempt;
+            let job = held_job.job.clone();
+            let attempt = held_job.head.attempt;
             let reason = failure.reason.clone();
             let trace = failure.trace.clone();
-            failures.push(FailedAttempt { task, attempt, reason, trace });
+            failures.push(FailedAttempt { job, attempt, reason, trace });
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, TaskTable> {
+    fn lock(&self) -> MutexGuard<'_, JobTable> {
         lock(&self.table)
     }
 
-    pub(crate) fn read<T>(&self, read: impl FnOnce(&TaskTable) -> T) -> T {
+    pub(crate) fn read<T>(&self, read: impl FnOnce(&JobTable) -> T) -> T {
         read(&self.lock())
     }
 
@@ -109,13 +109,13 @@ impl HeldTasks {
         self.lock().lingering_keys().take(MAX_LINGERING_KEYS).cloned().collect()
     }
 
-    /// Returns the tasks that the worker's registration must list.
-    pub(crate) fn lingering_tasks(&self) -> Vec<CompactId> {
-        self.lock().lingering_tasks().filter_map(CompactId::of).take(MAX_LINGERING_TASKS).collect()
+    /// Returns the jobs that the worker's registration must list.
+    pub(crate) fn lingering_jobs(&self) -> Vec<CompactId> {
+        self.lock().lingering_jobs().filter_map(CompactId::of).take(MAX_LINGERING_JOBS).collect()
     }
 
     /// Changes the table, and wakes the calls that wait for a change.
-    pub(crate) fn update<T>(&self, update: impl FnOnce(&mut TaskTable) -> T) -> T {
+    pub(crate) fn update<T>(&self, update: impl FnOnce(&mut JobTable) -> T) -> T {
         let outcome = self.apply(update);
         self.notify_changed();
         outcome
@@ -126,10 +126,10 @@ impl HeldTasks {
     }
 
     /// Changes the table, and signals the worker loop if the change gives it work.
-    pub(crate) fn apply<T>(&self, update: impl FnOnce(&mut TaskTable) -> T) -> T {
+    pub(crate) fn apply<T>(&self, update: impl FnOnce(&mut JobTable) -> T) -> T {
         let mut table = self.lock();
-        let advertised = |table: &TaskTable| {
-            let lingering = table.lingering_tasks().count();
+        let advertised = |table: &JobTable| {
+            let lingering = table.lingering_jobs().count();
             let abilities = table.provisions().revision();
             (table.usable_capacity(), table.prefetch_depth(), lingering, abilities)
         };
@@ -150,13 +150,13 @@ impl HeldTasks {
         outcome
     }
 
-    /// Interrupts tasks as [`TaskTable::interrupt`] does, and reports them as revoked. Returns
+    /// Interrupts jobs as [`JobTable::interrupt`] does, and reports them as revoked. Returns
     /// their number.
     pub(crate) fn interrupt(
         &self,
         events: &EventQueue<WorkerEvent>,
         reason: &str,
-        settle: impl Fn(&TaskHead) -> Option<Settlement>,
+        settle: impl Fn(&JobHead) -> Option<Settlement>,
     ) -> usize {
         let interrupted = self.update(|table| table.interrupt(settle));
         let count = interrupted.len();
@@ -164,23 +164,23 @@ impl HeldTasks {
         count
     }
 
-    /// Reports interrupted tasks as revoked, and has each settled once its handler has returned.
+    /// Reports interrupted jobs as revoked, and has each settled once its handler has returned.
     pub(super) fn report_interruption(
         &self,
         events: &EventQueue<WorkerEvent>,
         reason: &str,
-        interrupted: Vec<(TaskId, i64)>,
+        interrupted: Vec<(JobId, i64)>,
     ) {
         self.interrupted.notify_one();
-        for (task, token) in interrupted {
+        for (job, token) in interrupted {
             let cause = Cause::Vanished;
             let reason = reason.to_owned();
-            events.push(WorkerEvent::Revoked { task, token, cause, reason });
+            events.push(WorkerEvent::Revoked { task: job, token, cause, reason });
         }
     }
 
     /// Calls `take` after every change until it returns a value. This method is cancel safe.
-    pub(crate) async fn wait_for<T>(&self, take: impl Fn(&mut TaskTable) -> Option<T>) -> T {
+    pub(crate) async fn wait_for<T>(&self, take: impl Fn(&mut JobTable) -> Option<T>) -> T {
         loop {
             let changed = self.changed.notified();
             if let Some(value) = self.apply(&take) {
@@ -190,11 +190,11 @@ impl HeldTasks {
         }
     }
 
-    pub(crate) async fn wait_until(&self, is_done: impl Fn(&TaskTable) -> bool) {
+    pub(crate) async fn wait_until(&self, is_done: impl Fn(&JobTable) -> bool) {
         self.wait_for(|table| is_done(table).then_some(())).await;
     }
 
-    /// Calls [`TaskTable::check_handlers`] when it is due, for as long as the future is polled. It
+    /// Calls [`JobTable::check_handlers`] when it is due, for as long as the future is polled. It
     /// also passes on the results that a busy host has left in `settlements`.
     pub(super) async fn watch_handlers(&self, settlements: &Settlements) -> Infallible {
         loop {
@@ -214,21 +214,21 @@ impl HeldTasks {
         loop {
             self.wait_until(|table| !table.is_idle()).await;
             sleep(TICK).await;
-            for task in self.update(|table| table.tick(Instant::now())) {
+            for job in self.update(|table| table.tick(Instant::now())) {
                 tracing::warn!(
-                    %task,
+                    task = %job,
                     worker,
                     "the handler of a revoked task is still running and occupies a slot"
                 );
             }
-            stalled_ticks = if self.read(TaskTable::is_stalled) { stalled_ticks + 1 } else { 0 };
+            stalled_ticks = if self.read(JobTable::is_stalled) { stalled_ticks + 1 } else { 0 };
             if stalled_ticks == TICKS_BEFORE_WARNING {
                 tracing::warn!(
                     worker,
                     "the application does not start its tasks; they have returned to the queue"
                 );
             }
-            if !self.read(TaskTable::surplus).is_empty() {
+            if !self.read(JobTable::surplus).is_empty() {
                 self.usable.send_modify(|_| {});
             }
         }

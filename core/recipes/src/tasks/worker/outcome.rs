@@ -1,4 +1,4 @@
-//! Chooses the settlement of a task whose handler runs in another language or process.
+//! Chooses the settlement of a job whose handler runs in another language or process.
 
 use std::time::Duration;
 
@@ -6,9 +6,9 @@ use bytes::Bytes;
 use pinfold_client::Error;
 
 use crate::tasks::operations::settlement::{AttemptFailure, Failure, Settlement};
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::worker::assignment::TaskRef;
+use crate::tasks::worker::assignment::JobRef;
 use crate::tasks::worker::host::HostHandle;
 
 /// The way in which a handler ended.
@@ -16,9 +16,9 @@ use crate::tasks::worker::host::HostHandle;
 pub enum HandlerOutcome {
     /// The handler returned this result.
     Done(Bytes),
-    /// The handler returned the output of this task. Its own task waits without a slot, and ends as
-    /// that task ends.
-    Forwarded(TaskId),
+    /// The handler returned the output of this job. Its own job waits without a slot, and ends as
+    /// that job ends.
+    Forwarded(JobId),
     /// The handler failed.
     Failed {
         /// The reason, and whether another attempt could succeed.
@@ -28,14 +28,14 @@ pub enum HandlerOutcome {
         /// The name of the exception's class. It is empty if there was no exception, and `None` if
         /// the handler reports only a reason.
         error_type: Option<String>,
-        /// The delay that replaces the task's backoff. It only applies to a retryable failure.
+        /// The delay that replaces the job's backoff. It only applies to a retryable failure.
         delay: Option<Duration>,
     },
-    /// The handler gave the task back, so the attempt does not count.
+    /// The handler gave the job back, so the attempt does not count.
     GivenBack,
     /// The handler did not run, because the payload does not fit it. See [`HostHandle::decline`].
     Declined {
-        /// The reason, which is stored if no other worker can run the task.
+        /// The reason, which is stored if no other worker can run the job.
         reason: String,
         /// A payload that does fit, for the case that no worker accepts the original one.
         fallback: Option<Bytes>,
@@ -43,17 +43,17 @@ pub enum HandlerOutcome {
 }
 
 impl HostHandle {
-    /// Completes, fails, retries or releases a task, depending on how its handler ended.
+    /// Completes, fails, retries or releases a job, depending on how its handler ended.
     ///
     /// # Errors
     /// Returns the same errors as [`crate::Worker::report`].
-    pub async fn finish(&self, held: &impl TaskRef, outcome: HandlerOutcome) -> Result<(), Error> {
+    pub async fn finish(&self, held: &impl JobRef, outcome: HandlerOutcome) -> Result<(), Error> {
         match outcome {
             HandlerOutcome::Done(result) => self.report(held, result).await,
-            HandlerOutcome::Forwarded(task) => match CompactId::of(&task) {
+            HandlerOutcome::Forwarded(job) => match CompactId::of(&job) {
                 Some(other) => self.settle(held, Settlement::Forwarded(other)).await,
                 None => {
-                    let failure = Failure::fatal(format!("invalid output {task}"));
+                    let failure = Failure::fatal(format!("invalid output {job}"));
                     self.settle(held, failure.without_exception()).await
                 }
             },

@@ -115,7 +115,7 @@ impl Provisions {
         }
     }
 
-    /// Makes the worker loop publish the registration, and then return the refused tasks.
+    /// Makes the worker loop publish the registration, and then return the refused jobs.
     pub(crate) fn request_publication(&mut self) {
         self.revision += 1;
     }
@@ -131,7 +131,7 @@ impl Provisions {
         self.provided.iter().filter(move |(_, it)| is_listed(it)).map(|(ability, _)| ability)
     }
 
-    /// Returns `true` if the worker has never provided an ability or lacked one for a task.
+    /// Returns `true` if the worker has never provided an ability or lacked one for a job.
     pub(crate) fn is_unused(&self) -> bool {
         self.revision == 0 && self.provided.is_empty()
     }
@@ -140,7 +140,7 @@ impl Provisions {
         self.permanent.iter().flatten().any(|permanent| permanent == ability)
     }
 
-    /// Returns `true` if a task with these needs may start, based on the local monotonic clock.
+    /// Returns `true` if a job with these needs may start, based on the local monotonic clock.
     pub(crate) fn meet(&self, needs: &Needs) -> bool {
         let is_met = |ability| match self.provided.get(ability) {
             Some(provision) => provision.hold.is_held(),
@@ -149,7 +149,7 @@ impl Provisions {
         self.permanent.is_none() || needs.abilities().all(is_met)
     }
 
-    /// Returns `true` if one of the holds that a task depends on has been lost.
+    /// Returns `true` if one of the holds that a job depends on has been lost.
     pub(crate) fn has_lost(&self, needs: &Needs) -> bool {
         needs.abilities().filter_map(|need| self.provided.get(need)).any(|it| it.hold.is_lost())
     }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 
-use crate::tasks::operations::settlement::HeldTask;
+use crate::tasks::operations::settlement::HeldJob;
 use crate::tasks::record::compact::CompactId;
 
 /// The number of results that one worker remembers.
@@ -23,7 +23,7 @@ pub(super) struct RecentResults(VecDeque<Committed>);
 
 #[derive(Debug)]
 struct Committed {
-    task: CompactId,
+    job: CompactId,
     /// The czxid of the assignment.
     czxid: i64,
     result: Bytes,
@@ -32,8 +32,8 @@ struct Committed {
 
 impl RecentResults {
     /// Adds a result that the servers have acknowledged.
-    pub(super) fn insert(&mut self, held_task: &HeldTask, result: &[u8]) {
-        let Some(task) = CompactId::of(&held_task.task) else { return };
+    pub(super) fn insert(&mut self, held_job: &HeldJob, result: &[u8]) {
+        let Some(job) = CompactId::of(&held_job.job) else { return };
         if result.len() > MAX_RESULT_BYTES {
             return;
         }
@@ -42,24 +42,24 @@ impl RecentResults {
         }
         // The result may be a small part of a large buffer, which it would keep alive.
         let result = Bytes::copy_from_slice(result);
-        self.0.push_back(Committed { task, czxid: held_task.czxid, result, at: Instant::now() });
+        self.0.push_back(Committed { job, czxid: held_job.czxid, result, at: Instant::now() });
     }
 
-    /// Returns the results that `held_task` needs, as far as they are known.
+    /// Returns the results that `held_job` needs, as far as they are known.
     ///
     /// `registered` is the czxid of the worker's registration. An older result may be from a queue
     /// that has been deleted, whose IDs the present one repeats.
     pub(super) fn inputs_of(
         &self,
-        held_task: &HeldTask,
+        held_job: &HeldJob,
         registered: i64,
     ) -> FxHashMap<CompactId, Bytes> {
-        let inputs = held_task.head.options.links.outputs();
+        let inputs = held_job.head.options.links.outputs();
         self.0
             .iter()
             .filter(|entry| entry.czxid > registered && entry.at.elapsed() < LIFETIME)
-            .filter(|entry| inputs.contains(&entry.task))
-            .map(|entry| (entry.task, entry.result.clone()))
+            .filter(|entry| inputs.contains(&entry.job))
+            .map(|entry| (entry.job, entry.result.clone()))
             .collect()
     }
 }

@@ -1,4 +1,4 @@
-//! Limits how long a stopping worker takes to return its tasks, and reports if it could not.
+//! Limits how long a stopping worker takes to return its jobs, and reports if it could not.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -25,22 +25,21 @@ pub fn wait_for_return_limit(client: Client, limit: Duration) -> impl Future<Out
     }
 }
 
-/// Tracks whether a stopping worker has tasks whose outcome the servers have not confirmed.
+/// Tracks whether a stopping worker has jobs whose outcome the servers have not confirmed.
 #[derive(Debug, Default)]
 pub(super) struct Unconfirmed {
-    has_tasks: AtomicBool,
+    has_jobs: AtomicBool,
     has_warned: AtomicBool,
 }
 
 impl Unconfirmed {
-    pub(super) fn set(&self, has_tasks: bool) {
-        self.has_tasks.store(has_tasks, Ordering::Relaxed);
+    pub(super) fn set(&self, has_jobs: bool) {
+        self.has_jobs.store(has_jobs, Ordering::Relaxed);
     }
 
-    /// Logs a warning if there are such tasks, but only once.
+    /// Logs a warning if there are such jobs, but only once.
     pub(super) fn warn(&self, worker: &str) {
-        if self.has_tasks.load(Ordering::Relaxed) && !self.has_warned.swap(true, Ordering::Relaxed)
-        {
+        if self.has_jobs.load(Ordering::Relaxed) && !self.has_warned.swap(true, Ordering::Relaxed) {
             tracing::warn!(
                 worker,
                 "the worker is stopping before the servers have confirmed every outcome; \

@@ -1,4 +1,4 @@
-//! Settles a worker's tasks.
+//! Settles a worker's jobs.
 //!
 //! The settlements run in the background, so that they finish if the caller stops waiting. One
 //! Tokio task runs all of them. It ends when the last [`Settlements`] is dropped and the last
@@ -19,13 +19,13 @@ use tokio::task::coop::unconstrained;
 use crate::base::bulk::Batches;
 use crate::base::session::{ErrorClass, classify, wait_for_stop};
 use crate::tasks::operations::job_log;
-use crate::tasks::operations::settlement::{Failure, HeldTask, Settlement};
-use crate::tasks::worker::held_tasks::HeldTasks;
+use crate::tasks::operations::settlement::{Failure, HeldJob, Settlement};
+use crate::tasks::worker::held_tasks::HeldJobs;
 
 /// The action that a worker takes if the server permanently rejects a settlement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OnRejection {
-    /// The worker keeps the task, and the caller can settle it in another way.
+    /// The worker keeps the job, and the caller can settle it in another way.
     Keep,
     /// The attempt fails with the rejection as its reason.
     Fail,
@@ -34,11 +34,11 @@ pub(super) enum OnRejection {
 /// The sender of a settlement's outcome.
 pub(super) type Reply = oneshot::Sender<Result<(), Error>>;
 
-/// A settlement of a task that the table has begun to settle.
+/// A settlement of a job that the table has begun to settle.
 #[derive(Debug)]
 pub(super) struct SettlementRequest {
-    pub(super) held_task: Arc<HeldTask>,
-    /// The session in which the worker received the task.
+    pub(super) held_job: Arc<HeldJob>,
+    /// The session in which the worker received the job.
     pub(super) client: Client,
     pub(super) settlement: Settlement,
     pub(super) on_rejection: OnRejection,
@@ -76,10 +76,10 @@ impl Settlements {
         }
     }
 
-    /// Returns tasks to the queue that the table has begun to settle.
-    pub(super) fn give_back(&self, tasks: Vec<(Arc<HeldTask>, Client)>) {
-        self.outbox.lock().extend(tasks.into_iter().map(|(held_task, client)| SettlementRequest {
-            held_task,
+    /// Returns jobs to the queue that the table has begun to settle.
+    pub(super) fn give_back(&self, jobs: Vec<(Arc<HeldJob>, Client)>) {
+        self.outbox.lock().extend(jobs.into_iter().map(|(held_job, client)| SettlementRequest {
+            held_job,
             client,
             settlement: Settlement::Returned,
             on_rejection: OnRejection::Keep,
@@ -90,7 +90,7 @@ impl Settlements {
 }
 
 pub(super) struct Settler {
-    pub(super) held_tasks: Arc<HeldTasks>,
+    pub(super) held_jobs: Arc<HeldJobs>,
     /// The client of the worker's current session.
     pub(super) current: watch::Receiver<Client>,
     pub(super) stopped: watch::Receiver<bool>,
@@ -101,7 +101,7 @@ impl Settler {
     pub(super) fn spawn(self) -> Settlements {
         let outbox = Arc::<Outbox>::default();
         let (wake, woken) = mpsc::channel(1);
-        // The number of held tasks bounds the work of one poll. With a cooperative budget, each
+        // The number of held jobs bounds the work of one poll. With a cooperative budget, each
         // poll would visit all ready settlements but advance only a few.
         tokio::spawn(unconstrained(self.run(Arc::clone(&outbox), woken)));
         Settlements { outbox, wake }
@@ -137,20 +137,20 @@ impl Settler {
     }
 
     fn finish_batch(&self, requests: Vec<SettlementRequest>) {
-        for SettlementRequest { held_task, settlement, .. } in &requests {
-            job_log::settled(held_task, settlement, None);
-            // A task with inputs is likely to be an input itself.
+        for SettlementRequest { held_job, settlement, .. } in &requests {
+            job_log::settled(held_job, settlement, None);
+            // A job with inputs is likely to be an input itself.
             if let Settlement::Done(result) = settlement
-                && held_task.has_placeholders()
+                && held_job.has_placeholders()
             {
-                lock(&self.held_tasks.recent_results).insert(held_task, result);
+                lock(&self.held_jobs.recent_results).insert(held_job, result);
             }
         }
 
-        // The table changes first, so that a caller that has its reply finds the task gone.
-        self.held_tasks.update(|table| {
+        // The table changes first, so that a caller that has its reply finds the job gone.
+        self.held_jobs.update(|table| {
             for request in &requests {
-                table.finish_settlement(&request.held_task, false);
+                table.finish_settlement(&request.held_job, false);
             }
         });
         // The callers may have stopped waiting.
@@ -159,10 +159,10 @@ impl Settler {
         }
     }
 
-    /// Settles one task. `doubt` is the error of a batch that may already have done so.
+    /// Settles one job. `doubt` is the error of a batch that may already have done so.
     async fn settle_alone(&self, request: SettlementRequest, doubt: Option<Error>) {
-        let SettlementRequest { held_task, client, settlement, on_rejection, reply } = request;
-        let outcome = self.settle(&held_task, &client, &settlement, doubt).await;
+        let SettlementRequest { held_job, client, settlement, on_rejection, reply } = request;
+        let outcome = self.settle(&held_job, &client, &settlement, doubt).await;
 
         let rejection = outcome.as_ref().err().filter(|error| is_rejection(error));
         let mut is_kept = rejection.is_some();
@@ -170,11 +170,11 @@ impl Settler {
             && let Some(failure) = rejection.map(failure_for)
             && !*self.stopped.borrow()
         {
-            is_kept = self.fail_instead(&held_task, &client, &failure).await.is_some();
+            is_kept = self.fail_instead(&held_job, &client, &failure).await.is_some();
         }
 
-        // The table changes before the reply, so that the caller can settle a kept task again.
-        self.held_tasks.update(|table| table.finish_settlement(&held_task, is_kept));
+        // The table changes before the reply, so that the caller can settle a kept job again.
+        self.held_jobs.update(|table| table.finish_settlement(&held_job, is_kept));
         if let Some(reply) = reply {
             // The caller may have stopped waiting.
             drop(reply.send(outcome));
@@ -184,37 +184,37 @@ impl Settler {
     /// Fails an attempt whose result has been rejected. Returns the error if that is rejected too.
     async fn fail_instead(
         &self,
-        held_task: &HeldTask,
+        held_job: &HeldJob,
         client: &Client,
         failure: &Settlement,
     ) -> Option<Error> {
-        self.held_tasks.update(|table| table.record_outcome(&held_task.task, failure));
-        self.held_tasks.announce_failure(held_task, failure);
-        let failing = Box::pin(self.settle(held_task, client, failure, None));
+        self.held_jobs.update(|table| table.record_outcome(&held_job.job, failure));
+        self.held_jobs.announce_failure(held_job, failure);
+        let failing = Box::pin(self.settle(held_job, client, failure, None));
         failing.await.err().filter(is_rejection).inspect(|error| {
-            let task = &held_task.task;
+            let job = &held_job.job;
             let effect = "it is held until the worker stops";
-            tracing::warn!(%error, %task, "cannot fail a task; {effect}");
+            tracing::warn!(%error, task = %job, "cannot fail a task; {effect}");
         })
     }
 
-    /// Settles a task, using the session in which the worker received the task.
+    /// Settles a job, using the session in which the worker received the job.
     async fn settle(
         &self,
-        held_task: &HeldTask,
+        held_job: &HeldJob,
         client: &Client,
         settlement: &Settlement,
         doubt: Option<Error>,
     ) -> Result<(), Error> {
         let outcome = match doubt {
-            Some(error) => held_task.resume(client, settlement, error).await,
-            None => held_task.settle(client, settlement).await,
+            Some(error) => held_job.resume(client, settlement, error).await,
+            None => held_job.settle(client, settlement).await,
         };
         let give_up = async { wait_for_stop(&mut self.stopped.clone()).await };
-        match held_task.repeat_if_rejected(client, settlement, outcome, give_up).await {
+        match held_job.repeat_if_rejected(client, settlement, outcome, give_up).await {
             Err(error) if classify(&error) == ErrorClass::Session => match settlement {
-                Settlement::Done(_) => Box::pin(self.verify(held_task, client, error)).await,
-                // The master reclaims the task, which ends the attempt.
+                Settlement::Done(_) => Box::pin(self.verify(held_job, client, error)).await,
+                // The master reclaims the job, which ends the attempt.
                 _ => Ok(()),
             },
             outcome => outcome,
@@ -224,12 +224,7 @@ impl Settler {
     /// Uses the next session to check whether a result was committed before the session of `client`
     /// ended with `error`. If the result is missing, the check also ensures that the old commit
     /// cannot succeed later.
-    async fn verify(
-        &self,
-        held_task: &HeldTask,
-        client: &Client,
-        error: Error,
-    ) -> Result<(), Error> {
+    async fn verify(&self, held_job: &HeldJob, client: &Client, error: Error) -> Result<(), Error> {
         let mut client = client.clone();
         let mut current = self.current.clone();
         loop {
@@ -239,7 +234,7 @@ impl Settler {
                 Ok(next) => client = next.clone(),
                 Err(_) => return Err(error),
             }
-            match held_task.was_committed(&client).await {
+            match held_job.was_committed(&client).await {
                 Err(error) if classify(&error) == ErrorClass::Session => {}
                 outcome => return outcome,
             }
@@ -253,13 +248,13 @@ fn add_to_batch(
     request: SettlementRequest,
 ) -> Option<SettlementRequest> {
     let client = request.client.clone();
-    match request.held_task.batch_ops(&client, &request.settlement) {
+    match request.held_job.batch_ops(&client, &request.settlement) {
         Some(ops) => batches.push(&client, ops, request),
         None => Some(request),
     }
 }
 
-/// Returns `true` if the worker still holds a task whose settlement has failed with `error`.
+/// Returns `true` if the worker still holds a job whose settlement has failed with `error`.
 fn is_rejection(error: &Error) -> bool {
     classify(error) == ErrorClass::Rejected && error.kind() != ClaimLost
 }

@@ -1,7 +1,7 @@
 //! The slots that limit how many handlers a worker runs at once. This module reads no clock.
 //!
-//! A slot is taken when a task is offered to the application, and stays taken until the application
-//! is done with the task. Losing the task or the session does not free the slot, because the
+//! A slot is taken when a job is offered to the application, and stays taken until the application
+//! is done with the job. Losing the job or the session does not free the slot, because the
 //! handler may still be running.
 
 use std::collections::BTreeMap;
@@ -10,25 +10,25 @@ use std::time::Duration;
 use rustc_hash::FxHashSet;
 use tokio::time::Instant;
 
-use crate::tasks::record::{LimitKeys, TaskId};
+use crate::tasks::record::{JobId, LimitKeys};
 
-/// The time that the handler of a revoked task has to return, before the worker logs a warning and
+/// The time that the handler of a revoked job has to return, before the worker logs a warning and
 /// advertises less capacity.
 const REVOCATION_GRACE: Duration = Duration::from_millis(500);
 
-/// Identifies an assignment by its fencing token and its task. Keys sort in order of assignment.
+/// Identifies an assignment by its fencing token and its job. Keys sort in order of assignment.
 ///
 /// The token alone is not enough, because the assignments of one multi share it.
-pub(crate) type AssignmentKey = (i64, TaskId);
+pub(crate) type AssignmentKey = (i64, JobId);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Occupant {
-    /// A task that the application has received, and must answer by this time.
+    /// A job that the application has received, and must answer by this time.
     Offer(Instant),
     Handler,
-    /// The handler of a task that was revoked at this time.
+    /// The handler of a job that was revoked at this time.
     RevokedHandler(Instant),
-    /// The handler of a revoked task that did not return in time.
+    /// The handler of a revoked job that did not return in time.
     LingeringHandler,
 }
 
@@ -37,14 +37,14 @@ enum Occupant {
 pub(crate) struct Slots {
     capacity: usize,
     taken: BTreeMap<AssignmentKey, Occupant>,
-    /// The tasks that wait in another process for their handlers' calls.
+    /// The jobs that wait in another process for their handlers' calls.
     queued: FxHashSet<AssignmentKey>,
     /// The limit keys of each revoked handler.
     limit_keys: BTreeMap<AssignmentKey, LimitKeys>,
-    /// For each revoked handler, the time since which a later attempt of its task has waited.
+    /// For each revoked handler, the time since which a later attempt of its job has waited.
     awaited_since: BTreeMap<AssignmentKey, Option<Instant>>,
     lingering_handlers: usize,
-    /// Whether the master may have assigned more tasks than `capacity`. This is set when the worker
+    /// Whether the master may have assigned more jobs than `capacity`. This is set when the worker
     /// reduces its capacity or starts to prefetch, and is never cleared.
     may_be_exceeded: bool,
 }
@@ -67,7 +67,7 @@ impl Slots {
         self.capacity = capacity as usize;
     }
 
-    /// Notes that the worker asks for more tasks than its capacity.
+    /// Notes that the worker asks for more jobs than its capacity.
     pub(crate) fn expect_excess(&mut self) {
         self.may_be_exceeded = true;
     }
@@ -89,7 +89,7 @@ impl Slots {
         self.taken.get(key) == Some(&Occupant::LingeringHandler)
     }
 
-    /// Returns the number of tasks that wait in another process.
+    /// Returns the number of jobs that wait in another process.
     pub(crate) fn queued(&self) -> u32 {
         self.queued.len() as u32
     }
@@ -106,12 +106,12 @@ impl Slots {
         self.has_room_with(0)
     }
 
-    /// Returns `true` if another task fits, given that `waiting` tasks may exceed the capacity.
+    /// Returns `true` if another job fits, given that `waiting` jobs may exceed the capacity.
     pub(crate) fn has_room_with(&self, waiting: u32) -> bool {
         self.taken.len() < self.capacity + waiting as usize
     }
 
-    /// Returns the tasks that the application has not answered by their deadline.
+    /// Returns the jobs that the application has not answered by their deadline.
     pub(crate) fn overdue_offers(&self, now: Instant) -> impl Iterator<Item = &AssignmentKey> {
         let is_overdue = move |occupant| matches!(occupant, Occupant::Offer(at) if at <= now);
         self.taken.iter().filter(move |(_, occupant)| is_overdue(**occupant)).map(|(key, _)| key)
@@ -129,13 +129,13 @@ impl Slots {
         u32::try_from(self.capacity.saturating_sub(lingering)).unwrap_or(u32::MAX)
     }
 
-    /// Gives a slot to a task that the application must answer by `deadline`. The caller must have
+    /// Gives a slot to a job that the application must answer by `deadline`. The caller must have
     /// checked that there is room.
     pub(crate) fn offer(&mut self, key: AssignmentKey, deadline: Instant) {
         self.occupy(key, Occupant::Offer(deadline));
     }
 
-    /// Records that the application is about to run the task in a slot.
+    /// Records that the application is about to run the job in a slot.
     pub(crate) fn start(&mut self, key: AssignmentKey) {
         self.occupy(key, Occupant::Handler);
     }
@@ -147,7 +147,7 @@ impl Slots {
         self.taken.insert(key, occupant);
     }
 
-    /// Records that a running handler has lost its task.
+    /// Records that a running handler has lost its job.
     pub(crate) fn revoke(&mut self, key: &AssignmentKey, limit_keys: LimitKeys, now: Instant) {
         if let Some(occupant @ Occupant::Handler) = self.taken.get_mut(key) {
             *occupant = Occupant::RevokedHandler(now);
@@ -161,19 +161,15 @@ impl Slots {
         !self.awaited_since.is_empty()
     }
 
-    /// Returns how long `task` has waited for its latest revoked handler, if that is still running.
+    /// Returns how long `job` has waited for its latest revoked handler, if that is still running.
     /// The wait begins with the first call.
-    pub(crate) fn await_revoked_handler(
-        &mut self,
-        task: &TaskId,
-        now: Instant,
-    ) -> Option<Duration> {
-        let (_, since) = self.awaited_since.iter_mut().rfind(|((_, other), _)| other == task)?;
+    pub(crate) fn await_revoked_handler(&mut self, job: &JobId, now: Instant) -> Option<Duration> {
+        let (_, since) = self.awaited_since.iter_mut().rfind(|((_, other), _)| other == job)?;
         Some(now.duration_since(*since.get_or_insert(now)))
     }
 
     /// Returns the limit keys of the lingering handlers that are not ignored. The keys of their
-    /// functions come last, because a registration may not have room for all, and most functions
+    /// tasks come last, because a registration may not have room for all, and most tasks
     /// have no limit.
     pub(crate) fn lingering_keys(
         &self,
@@ -182,12 +178,12 @@ impl Slots {
         let keys = self.limit_keys.iter();
         let keys = keys.filter(move |(key, _)| self.is_lingering(key) && !is_ignored(key));
         let own = keys.clone().flat_map(|(_, [own, _])| own);
-        own.chain(keys.flat_map(|(_, [_, function])| function))
+        own.chain(keys.flat_map(|(_, [_, task])| task))
     }
 
-    /// Returns the tasks of the lingering handlers.
-    pub(crate) fn lingering_tasks(&self) -> impl Iterator<Item = &TaskId> {
-        self.awaited_since.keys().filter(|key| self.is_lingering(key)).map(|(_, task)| task)
+    /// Returns the jobs of the lingering handlers.
+    pub(crate) fn lingering_jobs(&self) -> impl Iterator<Item = &JobId> {
+        self.awaited_since.keys().filter(|key| self.is_lingering(key)).map(|(_, job)| job)
     }
 
     pub(crate) fn free(&mut self, key: &AssignmentKey) {
@@ -206,21 +202,21 @@ impl Slots {
         }
     }
 
-    /// Returns the key of the oldest slot that is taken for `task`.
-    pub(crate) fn find(&self, task: &TaskId) -> Option<AssignmentKey> {
-        self.taken.keys().find(|(_, taken)| taken == task).cloned()
+    /// Returns the key of the oldest slot that is taken for `job`.
+    pub(crate) fn find(&self, job: &JobId) -> Option<AssignmentKey> {
+        self.taken.keys().find(|(_, taken)| taken == job).cloned()
     }
 
-    /// Returns the tasks whose handlers have just begun to linger.
-    pub(crate) fn tick(&mut self, now: Instant) -> Vec<TaskId> {
+    /// Returns the jobs whose handlers have just begun to linger.
+    pub(crate) fn tick(&mut self, now: Instant) -> Vec<JobId> {
         let mut lingering = Vec::new();
-        for ((_, task), occupant) in &mut self.taken {
+        for ((_, job), occupant) in &mut self.taken {
             if let Occupant::RevokedHandler(since) = *occupant
                 && now.duration_since(since) >= REVOCATION_GRACE
             {
                 *occupant = Occupant::LingeringHandler;
                 self.lingering_handlers += 1;
-                lingering.push(task.clone());
+                lingering.push(job.clone());
             }
         }
         lingering
@@ -243,7 +239,7 @@ impl Slots {
         assert_eq!(Vec::from_iter(self.awaited_since.keys()), revoked, "the revoked handlers");
         assert_eq!(
             self.lingering_handlers,
-            self.lingering_tasks().count(),
+            self.lingering_jobs().count(),
             "the lingering handlers"
         );
     }

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, Perms};
 use pinfold_recipes::{
-    KeyLimit, Master, MasterOptions, Strategy, TaskId, TaskOptions, TaskQueue, WaitingTask, Worker,
+    JobId, KeyLimit, Master, MasterOptions, Strategy, TaskOptions, TaskQueue, WaitingJob, Worker,
     WorkerLoad,
 };
 
 use crate::fixture::{Fixture, connect, next_assignment, start_master, start_worker};
 
-/// The number of waiting tasks, which needs several multis.
+/// The number of waiting jobs, which needs several multis.
 const BACKLOG: usize = 200;
 
 /// A queue with an idle worker that has room for the whole backlog, and without a master.
@@ -33,17 +33,17 @@ impl Scene {
         Scene { fixture, root, client, queue, worker }
     }
 
-    async fn submit(&self, options: TaskOptions) -> Vec<TaskId> {
+    async fn submit(&self, options: TaskOptions) -> Vec<JobId> {
         let batch = vec![(Bytes::new(), options); BACKLOG];
         self.queue.submit_batch_with(batch).await.expect("submit")
     }
 
-    /// Checks that the worker receives `tasks` in order, and returns their distinct tokens.
-    async fn expect_in_order(&self, tasks: &[TaskId]) -> BTreeSet<i64> {
+    /// Checks that the worker receives `jobs` in order, and returns their distinct tokens.
+    async fn expect_in_order(&self, jobs: &[JobId]) -> BTreeSet<i64> {
         let mut tokens = BTreeSet::new();
-        for task in tasks {
+        for job in jobs {
             let assignment = next_assignment(&self.worker).await;
-            assert_eq!((&assignment.task, assignment.attempt), (task, 1));
+            assert_eq!((&assignment.task, assignment.attempt), (job, 1));
             tokens.insert(assignment.token);
         }
         tokens
@@ -51,21 +51,21 @@ impl Scene {
 }
 
 #[tokio::test]
-async fn backlog_of_ordinary_tasks_needs_few_writes() {
+async fn backlog_of_ordinary_jobs_needs_few_writes() {
     let scene = Scene::start().await;
-    let tasks = scene.submit(TaskOptions::new()).await;
+    let jobs = scene.submit(TaskOptions::new()).await;
     let _master = start_master(&scene.client, &scene.root, "m").await;
-    assert_eq!(scene.expect_in_order(&tasks).await.len(), BACKLOG.div_ceil(64));
+    assert_eq!(scene.expect_in_order(&jobs).await.len(), BACKLOG.div_ceil(64));
 }
 
 #[tokio::test]
-async fn each_task_of_a_limit_key_has_its_own_token() {
+async fn each_job_of_a_limit_key_has_its_own_token() {
     let scene = Scene::start().await;
     let key = "customer".to_owned();
     let limit = KeyLimit { key, max_running: BACKLOG as u32, max_starts: 0, period_ms: 0 };
-    let tasks = scene.submit(TaskOptions::new().limit(limit)).await;
+    let jobs = scene.submit(TaskOptions::new().limit(limit)).await;
     let _master = start_master(&scene.client, &scene.root, "m").await;
-    assert_eq!(scene.expect_in_order(&tasks).await.len(), BACKLOG);
+    assert_eq!(scene.expect_in_order(&jobs).await.len(), BACKLOG);
 }
 
 #[tokio::test]
@@ -77,32 +77,32 @@ async fn worker_that_does_not_announce_shared_tokens_gets_none() {
     worker.stop().await.unwrap();
     let mode = CreateMode::Ephemeral;
     client.create(&registration, record, mode, &Acl::open_unsafe()).await.unwrap();
-    let tasks = queue.submit_batch_with(vec![(Bytes::new(), TaskOptions::new()); 3]).await.unwrap();
+    let jobs = queue.submit_batch_with(vec![(Bytes::new(), TaskOptions::new()); 3]).await.unwrap();
 
     let _master = start_master(&client, &root, "m").await;
     let mut tokens = BTreeSet::new();
-    for task in &tasks {
-        let path = format!("{root}/assign/w/{task}");
+    for job in &jobs {
+        let path = format!("{root}/assign/w/{job}");
         if let (None, mut created) = client.exists_watch(&path).await.unwrap() {
             created.next().await;
         }
         tokens.insert(client.exists(&path).await.unwrap().expect("assigned").czxid);
     }
-    assert_eq!(tokens.len(), tasks.len());
+    assert_eq!(tokens.len(), jobs.len());
 }
 
-/// Deletes a task that the master has already planned to assign, before that is sent.
+/// Deletes a job that the master has already planned to assign, before that is sent.
 #[derive(Debug)]
 struct DeleteBehind {
     hosts: String,
-    /// The task whose planning causes the deletion.
-    trigger: TaskId,
+    /// The job whose planning causes the deletion.
+    trigger: JobId,
     path: String,
 }
 
 impl Strategy for DeleteBehind {
-    fn choose(&self, task: &WaitingTask<'_>, _: &[WorkerLoad<'_>]) -> Option<usize> {
-        if *task.task == self.trigger {
+    fn choose(&self, job: &WaitingJob<'_>, _: &[WorkerLoad<'_>]) -> Option<usize> {
+        if *job.job == self.trigger {
             // The trigger is planned again after the rollback, when the znode is already gone.
             let delete = async { drop(connect(&self.hosts).await.delete(&self.path, -1).await) };
             std::thread::scope(|scope| {
@@ -116,26 +116,26 @@ impl Strategy for DeleteBehind {
 #[tokio::test]
 async fn later_multis_do_not_overtake_a_rejected_one() {
     let scene = Scene::start().await;
-    let mut tasks = scene.submit(TaskOptions::new()).await;
+    let mut jobs = scene.submit(TaskOptions::new()).await;
     let strategy = DeleteBehind {
         hosts: scene.fixture.hosts.clone(),
-        trigger: tasks[BACKLOG - 1].clone(),
-        path: format!("{}/tasks/{}", scene.root, tasks.remove(70)),
+        trigger: jobs[BACKLOG - 1].clone(),
+        path: format!("{}/tasks/{}", scene.root, jobs.remove(70)),
     };
     let options = MasterOptions { strategy: Some(Arc::new(strategy)), ..MasterOptions::new("m") };
     let _master = Master::start(&scene.client, &scene.root, options).await.unwrap();
-    scene.expect_in_order(&tasks).await;
+    scene.expect_in_order(&jobs).await;
 }
 
 #[tokio::test]
 async fn master_continues_after_another_client_has_written_assign() {
     let scene = Scene::start().await;
-    let tasks = scene.submit(TaskOptions::new()).await;
+    let jobs = scene.submit(TaskOptions::new()).await;
     let _master = start_master(&scene.client, &scene.root, "m").await;
-    scene.expect_in_order(&tasks).await;
+    scene.expect_in_order(&jobs).await;
 
     scene.client.set(&format!("{}/assign", scene.root), "", -1).await.unwrap();
-    // The write can pass for a rejected multi, so the order of these tasks is undefined.
+    // The write can pass for a rejected multi, so the order of these jobs is undefined.
     let mut pending = BTreeSet::from_iter(scene.submit(TaskOptions::new()).await);
     let mut tokens = BTreeSet::new();
     while !pending.is_empty() {
@@ -149,10 +149,10 @@ async fn master_continues_after_another_client_has_written_assign() {
 #[tokio::test]
 async fn master_that_may_not_write_assign_sends_each_assignment_by_itself() {
     let scene = Scene::start().await;
-    let tasks = scene.submit(TaskOptions::new()).await;
+    let jobs = scene.submit(TaskOptions::new()).await;
     let mut acl = Acl::open_unsafe();
     acl[0].perms = Perms::ALL & !Perms::WRITE;
     scene.client.set_acl(&format!("{}/assign", scene.root), &acl, -1).await.unwrap();
     let _master = start_master(&scene.client, &scene.root, "m").await;
-    assert_eq!(scene.expect_in_order(&tasks).await.len(), BACKLOG);
+    assert_eq!(scene.expect_in_order(&jobs).await.len(), BACKLOG);
 }

@@ -9,8 +9,8 @@ use futures::future::join_all;
 use pinfold_client::ErrorCode::{NoNode, QuotaExceeded};
 use pinfold_client::{Acl, Client, CreateMode, ErrorKind, MultiOp, Options, Outcome};
 use pinfold_recipes::{
-    Assignment, Failure, PurgeOptions, TaskId, TaskOptions, TaskQueue, TaskState, Worker,
-    WorkerEvent, WorkerOptions, ensure_path,
+    Assignment, Failure, JobId, Place, PurgeOptions, TaskOptions, TaskQueue, Worker, WorkerEvent,
+    WorkerOptions, ensure_path,
 };
 use pinfold_server::embedded::Server;
 
@@ -60,7 +60,7 @@ impl Team {
         self.set_limit(name, used.parse().unwrap()).await;
     }
 
-    async fn submit(&self, options: TaskOptions) -> TaskId {
+    async fn submit(&self, options: TaskOptions) -> JobId {
         self.queue.submit_with(Bytes::new(), options).await.unwrap()
     }
 
@@ -135,7 +135,7 @@ async fn queue_on_a_full_server_can_be_operated_and_reports_progress() {
 }
 
 #[tokio::test]
-async fn small_tasks_that_fill_a_server_leave_room_for_larger_results() {
+async fn small_jobs_that_fill_a_server_leave_room_for_larger_results() {
     let team = Team::with_setting("pinfold.dataBytes", "50000").await;
     let refused = team.queue.submit_many(vec![Bytes::new(); 200]).await.unwrap_err();
     assert!(refused.is(QuotaExceeded), "{refused}");
@@ -147,18 +147,18 @@ async fn small_tasks_that_fill_a_server_leave_room_for_larger_results() {
 }
 
 #[tokio::test]
-async fn tasks_that_fill_a_quota_leave_room_for_their_failure_tasks() {
+async fn jobs_that_fill_a_quota_leave_room_for_their_failure_jobs() {
     for (name, limit) in [("countHardLimit", 80), ("byteHardLimit", 60_000)] {
         let team = Team::start().await;
         team.set_limit(name, limit).await;
         let options = TaskOptions::new().on_failure("alert");
         let mut accepted = Vec::new();
-        while let Ok(task) = team.queue.submit_with(Bytes::new(), options.clone()).await {
-            accepted.push(task);
+        while let Ok(job) = team.queue.submit_with(Bytes::new(), options.clone()).await {
+            accepted.push(job);
         }
         assert!(accepted.len() > 20, "{name}: {accepted:?}");
-        for task in &accepted {
-            assert!(team.queue.cancel(task, &"x".repeat(300)).await.unwrap());
+        for job in &accepted {
+            assert!(team.queue.cancel(job, &"x".repeat(300)).await.unwrap());
         }
         assert_eq!(team.count("tasks").await, accepted.len());
     }
@@ -168,7 +168,7 @@ async fn tasks_that_fill_a_quota_leave_room_for_their_failure_tasks() {
 async fn claim_without_room_outlasts_its_time_limit() {
     let team = Team::start().await;
     let mut warnings = Warnings::collect();
-    let task = team.submit(TaskOptions::new().start_to_close(TIME_LIMIT)).await;
+    let job = team.submit(TaskOptions::new().start_to_close(TIME_LIMIT)).await;
     let claim = team.queue.claim("c").await.unwrap();
     team.set_limit("byteHardLimit", 5_000).await;
     let make_room = async {
@@ -177,7 +177,7 @@ async fn claim_without_room_outlasts_its_time_limit() {
         team.set_limit("byteHardLimit", 50_000).await;
     };
     tokio::join!(claim.complete(vec![0; 10_000].into()), make_room).0.unwrap();
-    assert_eq!(team.queue.result(&task).await.unwrap().attempt, 1);
+    assert_eq!(team.queue.result(&job).await.unwrap().attempt, 1);
 }
 
 #[tokio::test]
@@ -208,7 +208,7 @@ async fn result_without_room_outlasts_the_time_limit_and_is_stored_later() {
     let _master = start_master(&team.client, ROOT, "m").await;
     let worker = start_worker(&team.client, ROOT, "w", 3).await;
     let mut warnings = Warnings::collect();
-    let task = team.submit(TaskOptions::new().start_to_close(TIME_LIMIT)).await;
+    let job = team.submit(TaskOptions::new().start_to_close(TIME_LIMIT)).await;
     let held = next_assignment(&worker).await;
     let overdue = team.submit(TaskOptions::new().start_to_close(TIME_LIMIT)).await;
     next_assignment(&worker).await;
@@ -216,17 +216,17 @@ async fn result_without_room_outlasts_the_time_limit_and_is_stored_later() {
     worker.progress(&held, b"dropped").await.unwrap();
     let make_room = async {
         warnings.wait_for(OUTCOME_REJECTED).await;
-        // This leaves room for the master to retry the task, but not for the result.
+        // This leaves room for the master to retry the job, but not for the result.
         team.set_limit("byteHardLimit", 5_000).await;
         team.server.step_clock(TIME_LIMIT.as_millis() as i64);
         advance_clock(TIME_LIMIT).await;
-        // The master retries the later task, so it has also examined the earlier one.
+        // The master retries the later job, so it has also examined the earlier one.
         assert_eq!(next_assignment(&worker).await.task, overdue);
         team.set_limit("byteHardLimit", 50_000).await;
     };
     let (completed, ()) = tokio::join!(worker.complete(&held, vec![0; 10_000].into()), make_room);
     completed.unwrap();
-    assert_eq!(team.queue.result(&task).await.unwrap().attempt, 1);
+    assert_eq!(team.queue.result(&job).await.unwrap().attempt, 1);
 }
 
 #[tokio::test]
@@ -250,7 +250,7 @@ async fn outcomes_that_an_acl_denies_are_stored_later() {
     let _master = start_master(&team.client, ROOT, "m").await;
     let options = WorkerOptions::new("w", 1).with_functions(["job"]);
     let worker = Worker::start(&team.client, ROOT, options).await.unwrap();
-    let task = team.submit(TaskOptions::new().name("job")).await;
+    let job = team.submit(TaskOptions::new().name("job")).await;
     for parent in ["tasks", "dead", "results"] {
         if parent == "results" {
             team.submit(TaskOptions::new().name("job")).await;
@@ -273,7 +273,7 @@ async fn outcomes_that_an_acl_denies_are_stored_later() {
         };
         tokio::join!(settle, correct).0.unwrap();
     }
-    let letter = team.queue.dead_letter(&task).await.unwrap().unwrap();
+    let letter = team.queue.dead_letter(&job).await.unwrap().unwrap();
     assert_eq!((letter.attempt, letter.reason.as_str()), (1, "bad"));
     assert_eq!(team.count("results").await, 1);
 }
@@ -304,30 +304,30 @@ async fn master_and_workers_wait_for_room_and_purge_makes_it() {
     };
     let abilities = ["gpu".to_owned()];
     let (claim, ()) = tokio::join!(team.queue.claim_able("c", &abilities), raise);
-    assert_eq!(claim.unwrap().task, claimed);
+    assert_eq!(claim.unwrap().job, claimed);
 }
 
 #[tokio::test]
-async fn task_whose_read_was_rejected_is_read_again() {
+async fn job_whose_read_was_rejected_is_read_again() {
     let read_again = async |has_master: bool| {
         let team = Team::start().await;
-        let task = team.submit(TaskOptions::new()).await;
-        let path = format!("{ROOT}/tasks/{task}");
+        let job = team.submit(TaskOptions::new()).await;
+        let path = format!("{ROOT}/tasks/{job}");
         let admin = Acl::new(16, "world", "anyone");
         team.client.set_acl(&path, &[admin], -1).await.unwrap();
         team.submit(TaskOptions::new()).await;
         let allow = async || team.client.set_acl(&path, &Acl::open_unsafe(), -1).await.unwrap();
-        // The second task arrives after the first one has been skipped.
+        // The second job arrives after the first one has been skipped.
         if has_master {
             let _master = start_master(&team.client, ROOT, "m").await;
             let worker = start_worker(&team.client, ROOT, "w", 2).await;
             next_assignment(&worker).await;
             allow().await;
-            assert_eq!(next_assignment(&worker).await.task, task);
+            assert_eq!(next_assignment(&worker).await.task, job);
         } else {
             let _second = team.queue.claim("c").await.unwrap();
             allow().await;
-            assert_eq!(team.queue.claim("c").await.unwrap().task, task);
+            assert_eq!(team.queue.claim("c").await.unwrap().job, job);
         }
     };
     tokio::join!(read_again(true), read_again(false));
@@ -353,7 +353,7 @@ async fn max_waiting_refuses_whole_batches_until_the_backlog_shrinks() {
 }
 
 #[tokio::test]
-async fn purge_deletes_the_selected_tasks_with_their_keys_and_progress() {
+async fn purge_deletes_the_selected_jobs_with_their_keys_and_progress() {
     let team = Team::start().await;
     let missing = TaskQueue::new(team.client.clone(), "/typo").purge(&PurgeOptions::new()).await;
     assert!(missing.unwrap_err().is(NoNode));
@@ -379,7 +379,7 @@ async fn purge_deletes_the_selected_tasks_with_their_keys_and_progress() {
     team.client.multi(vec![create]).await.unwrap();
     team.set_limit("byteHardLimit", 1).await;
 
-    let states = [TaskState::Waiting, TaskState::Assigned, TaskState::Done, TaskState::Dead];
+    let states = [Place::Waiting, Place::Assigned, Place::Done, Place::Dead];
     let of_a = PurgeOptions::new().states(states).names(["a"]);
     for (options, count) in [(of_a.clone().dry_run(true), 4), (of_a.clone(), 4), (of_a, 0)] {
         assert_eq!(team.queue.purge(&options).await.unwrap(), count);
@@ -394,8 +394,8 @@ async fn purge_deletes_the_selected_tasks_with_their_keys_and_progress() {
 #[tokio::test]
 async fn retry_needs_no_room_for_another_znode() {
     let team = Team::start().await;
-    let task = team.submit(TaskOptions::new()).await;
-    team.queue.cancel(&task, "").await.unwrap();
+    let job = team.submit(TaskOptions::new()).await;
+    team.queue.cancel(&job, "").await.unwrap();
     team.leave_no_room("countHardLimit", 0).await;
-    assert!(team.queue.retry(&task).await.unwrap());
+    assert!(team.queue.retry(&job).await.unwrap());
 }

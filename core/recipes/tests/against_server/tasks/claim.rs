@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use pinfold_client::WatcherType;
-use pinfold_recipes::{Cause, MAX_PAYLOAD, TaskId, TaskOptions, TaskQueue};
+use pinfold_recipes::{Cause, JobId, MAX_PAYLOAD, TaskOptions, TaskQueue};
 
 use crate::fixture::{Fixture, MULTI, advance_clock, children, connect, connect_with_long_session};
 
-async fn submitted(queue: &TaskQueue, options: TaskOptions) -> TaskId {
+async fn submitted(queue: &TaskQueue, options: TaskOptions) -> JobId {
     queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit")
 }
 
@@ -18,7 +18,7 @@ fn no_backoff() -> TaskOptions {
 }
 
 #[tokio::test]
-async fn dropping_the_claim_future_returns_the_task() {
+async fn dropping_the_claim_future_returns_the_job() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let direct = TaskQueue::new(fixture.client().await, &root);
@@ -33,22 +33,22 @@ async fn dropping_the_claim_future_returns_the_task() {
     }
     // The server applied the claim, but the future that requested it has been dropped.
     let claim = direct.claim("other").await.expect("claim a task");
-    assert_eq!((&claim.task, claim.attempt), (&first, 1));
-    // Dropping the future does not break the `TaskQueue`, which can still claim the next task.
+    assert_eq!((&claim.job, claim.attempt), (&first, 1));
+    // Dropping the future does not break the `TaskQueue`, which can still claim the next job.
     let second = submitted(&direct, no_backoff()).await;
     let claim = queue.claim("w").await.expect("claim a task");
-    assert_eq!((&claim.task, claim.attempt), (&second, 1));
+    assert_eq!((&claim.job, claim.attempt), (&second, 1));
 }
 
-/// The dispatcher needs several passes to find the only task that the worker can run.
+/// The dispatcher needs several passes to find the only job that the worker can run.
 #[tokio::test]
-async fn claim_finds_its_task_after_many_unsuitable_ones() {
+async fn claim_finds_its_job_after_many_unsuitable_ones() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
     let options = TaskOptions::new().needs(["gpu"]);
     queue.submit_batch_with(vec![(Bytes::new(), options); 2_200]).await.expect("submit");
     let last = submitted(&queue, no_backoff()).await;
-    assert_eq!(queue.claim("w").await.expect("claim a task").task, last);
+    assert_eq!(queue.claim("w").await.expect("claim a task").job, last);
 }
 
 #[tokio::test]
@@ -56,7 +56,7 @@ async fn claim_future_can_be_dropped_at_any_point() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let task = submitted(&queue, no_backoff()).await;
+    let job = submitted(&queue, no_backoff()).await;
     let mut dropped = 0;
     let mut taken = 0;
     while taken < 5 {
@@ -64,7 +64,7 @@ async fn claim_future_can_be_dropped_at_any_point() {
         tokio::select! {
             claim = queue.claim("w") => {
                 let claim = claim.expect("claim a task");
-                assert_eq!((&claim.task, claim.attempt), (&task, 1));
+                assert_eq!((&claim.job, claim.attempt), (&job, 1));
                 claim.release().await.expect("release the task");
                 taken += 1;
             }
@@ -87,7 +87,7 @@ async fn claim_dropped_during_registration_does_not_block_the_id() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let task = submitted(&queue, no_backoff()).await;
+    let job = submitted(&queue, no_backoff()).await;
     let other = fixture.client().await;
     let path = format!("{root}/workers/w");
     let mut claiming = Box::pin(queue.claim("w"));
@@ -101,20 +101,20 @@ async fn claim_dropped_during_registration_does_not_block_the_id() {
         polls += 1;
     }
     drop(claiming);
-    assert_eq!(queue.claim("w").await.expect("claim a task").task, task);
+    assert_eq!(queue.claim("w").await.expect("claim a task").job, job);
 }
 
-/// When a worker restarts with the same ID, its previous tasks return to the queue. We test two
+/// When a worker restarts with the same ID, its previous jobs return to the queue. We test two
 /// cases. In one, the old session has already ended. In the other, the new worker has to wait for
 /// the old session to end.
 #[tokio::test]
-async fn restarted_worker_reclaims_its_previous_tasks() {
+async fn restarted_worker_reclaims_its_previous_jobs() {
     let fixture = Fixture::start();
     for session_ended in [true, false] {
         let root = fixture.root("queue");
         let before = fixture.client().await;
         let queue = TaskQueue::new(before.clone(), &root);
-        let task = submitted(&queue, no_backoff()).await;
+        let job = submitted(&queue, no_backoff()).await;
         // Leak the claim to simulate a killed process.
         std::mem::forget(queue.claim("w").await.expect("claim a task"));
         if session_ended {
@@ -131,7 +131,7 @@ async fn restarted_worker_reclaims_its_previous_tasks() {
             before.close().await.expect("close");
         }
         let claim = claiming.await.expect("join the task").expect("claim a task");
-        assert_eq!((&claim.task, claim.attempt), (&task, 2));
+        assert_eq!((&claim.job, claim.attempt), (&job, 2));
         claim.complete(Bytes::from_static(b"r")).await.expect("commit the result");
     }
 }
@@ -142,19 +142,19 @@ async fn dropping_a_claim_fails_the_attempt() {
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
     let options = no_backoff().max_attempts(2);
-    let task = submitted(&queue, options).await;
+    let job = submitted(&queue, options).await;
     for attempt in 1..=2 {
         let claim = queue.claim("w").await.expect("claim a task");
-        assert_eq!((&claim.task, claim.attempt), (&task, attempt));
+        assert_eq!((&claim.job, claim.attempt), (&job, attempt));
     }
     let reason = "the worker dropped the claim without settling it".to_owned();
-    assert_eq!(queue.result(&task).await.expect("get the dead letter").result, Err(reason));
+    assert_eq!(queue.result(&job).await.expect("get the dead letter").result, Err(reason));
     // Dropping a settled claim has no effect.
-    let task = submitted(&queue, no_backoff()).await;
+    let job = submitted(&queue, no_backoff()).await;
     let claim = queue.claim("w").await.expect("claim a task");
     claim.complete(Bytes::new()).await.expect("commit the result");
     drop(claim);
-    assert!(queue.result(&task).await.expect("get the result").result.is_ok());
+    assert!(queue.result(&job).await.expect("get the result").result.is_ok());
     assert_eq!(queue.drain().await.expect("drain").dead, 1);
 }
 
@@ -163,47 +163,47 @@ async fn oversized_result_becomes_the_dead_letter_reason() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let task = submitted(&queue, no_backoff().max_attempts(1)).await;
+    let job = submitted(&queue, no_backoff().max_attempts(1)).await;
     let claim = queue.claim("w").await.expect("claim a task");
     let large = Bytes::from(vec![0; MAX_PAYLOAD + 1]);
     let error = claim.complete(large).await.expect_err("too large");
     assert_eq!(error.name(), "INVALID_ARGUMENT");
-    assert!(error.message().contains(task.as_str()), "{error}");
+    assert!(error.message().contains(job.as_str()), "{error}");
     assert!(claim.is_held(), "the claim should still be held");
     drop(claim);
-    queue.result(&task).await.expect("get the dead letter");
+    queue.result(&job).await.expect("get the dead letter");
     let letter =
-        queue.dead_letter(&task).await.expect("send the query").expect("find the dead letter");
+        queue.dead_letter(&job).await.expect("send the query").expect("find the dead letter");
     assert_eq!((letter.cause, letter.worker.as_str()), (Cause::Failed, "w"));
     assert!(letter.reason.contains("has 1000001 bytes"), "{}", letter.reason);
     let next = submitted(&queue, no_backoff()).await;
-    assert_eq!(queue.claim("w").await.expect("claim again").task, next);
+    assert_eq!(queue.claim("w").await.expect("claim again").job, next);
 }
 
 #[tokio::test]
-async fn leave_returns_only_unsettled_tasks() {
+async fn leave_returns_only_unsettled_jobs() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let task = submitted(&queue, no_backoff().max_attempts(1)).await;
+    let job = submitted(&queue, no_backoff().max_attempts(1)).await;
     let claim = queue.claim("w").await.expect("claim a task");
     claim.leave().await.expect("release the task");
     let claim = queue.claim("w").await.expect("claim a task");
-    assert_eq!((&claim.task, claim.attempt), (&task, 1));
+    assert_eq!((&claim.job, claim.attempt), (&job, 1));
     let large = Bytes::from(vec![0; MAX_PAYLOAD + 1]);
     claim.complete(large).await.expect_err("too large");
     claim.leave().await.expect("fail the task");
     let reason =
-        queue.result(&task).await.expect("get the dead letter").result.expect_err("task failed");
+        queue.result(&job).await.expect("get the dead letter").result.expect_err("task failed");
     assert!(reason.contains("has 1000001 bytes"), "{reason}");
-    let task = submitted(&queue, no_backoff()).await;
+    let job = submitted(&queue, no_backoff()).await;
     let claim = queue.claim("w").await.expect("claim a task");
     claim.complete(Bytes::new()).await.expect("commit the result");
     claim.leave().await.expect("leave a settled claim");
-    assert!(queue.result(&task).await.expect("get the result").result.is_ok());
+    assert!(queue.result(&job).await.expect("get the result").result.is_ok());
 }
 
-/// A claim may have to wait for a task, or for its worker ID to become available. This must not
+/// A claim may have to wait for a job, or for its worker ID to become available. This must not
 /// block other claims on the same `TaskQueue`.
 #[tokio::test]
 async fn outage_uses_no_attempt_but_does_not_start_an_only_attempt_again() {
@@ -227,31 +227,31 @@ async fn outage_uses_no_attempt_but_does_not_start_an_only_attempt_again() {
     assert!(!left.is_held());
     proxy.open();
 
-    let failed = [&released, &left].map(|assignment| assignment.task.clone());
-    let returned = [&undelivered, &repeatable].map(|assignment| assignment.task.clone());
+    let failed = [&released, &left].map(|assignment| assignment.job.clone());
+    let returned = [&undelivered, &repeatable].map(|assignment| assignment.job.clone());
     released.release().await.expect("release");
     left.leave().await.expect("leave");
     pinfold_recipes::internal::drop_undelivered(undelivered);
     repeatable.leave().await.expect("leave");
-    for task in failed {
-        assert!(client.exists(&format!("{root}/dead/{task}")).await.expect("exists").is_some());
+    for job in failed {
+        assert!(client.exists(&format!("{root}/dead/{job}")).await.expect("exists").is_some());
     }
     for _ in &returned {
         let claim = queue.claim("w").await.expect("claim a task");
-        assert!(returned.contains(&claim.task) && claim.attempt == 1, "{claim:?}");
+        assert!(returned.contains(&claim.job) && claim.attempt == 1, "{claim:?}");
         claim.complete(Bytes::new()).await.expect("complete");
     }
 }
 
 #[tokio::test]
-async fn released_task_does_not_starve_later_ones() {
+async fn released_job_does_not_starve_later_ones() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
     let unwanted = submitted(&queue, no_backoff()).await;
     submitted(&queue, no_backoff()).await;
     for _ in 0..20 {
         let claim = queue.claim("w").await.expect("claim a task");
-        if claim.task != unwanted {
+        if claim.job != unwanted {
             return;
         }
         claim.release().await.expect("release the task");
@@ -280,44 +280,44 @@ async fn claims_on_one_queue_do_not_block_each_other() {
         claim = &mut duplicate => panic!("{claim:?}"),
         claim = queue.claim_able("able", &needs) => claim.expect("claim a task"),
     };
-    assert_eq!(claim.task, gpu);
+    assert_eq!(claim.job, gpu);
     // The ID stays registered until its queue handle is dropped.
     drop(plain);
     let next = submitted(&taken, no_backoff()).await;
     let claim = taken.claim("third").await.expect("a claim that waits for its ID should not block");
-    assert_eq!(claim.task, next);
+    assert_eq!(claim.job, next);
 }
 
 #[tokio::test]
-async fn paused_worker_claims_no_tasks() {
+async fn paused_worker_claims_no_jobs() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
     let first = submitted(&queue, no_backoff()).await;
     let held = queue.claim("w").await.expect("claim a task");
-    assert_eq!(held.task, first);
+    assert_eq!(held.job, first);
     queue.pause_worker("w").await.expect("pause");
     let second = submitted(&queue, no_backoff()).await;
     let mut claiming = Box::pin(queue.claim("w"));
     assert!(claiming.as_mut().now_or_never().is_none());
     let claim = queue.claim("v").await.expect("claim a task");
-    assert_eq!(claim.task, second);
+    assert_eq!(claim.job, second);
     assert!(claiming.as_mut().now_or_never().is_none());
     claim.release().await.expect("release the task");
     held.complete(Bytes::new()).await.expect("commit the result");
     queue.drain_worker("w").await.expect("drain the worker");
     queue.resume_worker("w").await.expect("resume");
-    assert_eq!(claiming.await.expect("claim a task").task, second);
+    assert_eq!(claiming.await.expect("claim a task").job, second);
 }
 
-/// Without a master, the claiming worker enforces the task's deadlines.
+/// Without a master, the claiming worker enforces the job's deadlines.
 #[tokio::test]
 async fn deadlines_are_enforced_without_a_master() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
     let options = no_backoff().heartbeat(Duration::from_millis(400)).max_attempts(2);
-    let task = submitted(&queue, options).await;
+    let job = submitted(&queue, options).await;
     let claim = queue.claim("w").await.expect("claim a task");
     claim.progress(b"half").await.expect("report progress");
     let reason = "no sign of progress for 400 ms";
@@ -326,9 +326,9 @@ async fn deadlines_are_enforced_without_a_master() {
     let error = claim.complete(Bytes::new()).await.expect_err("claim has expired");
     assert_eq!(error.name(), "CLAIM_LOST");
     let claim = queue.claim("w").await.expect("claim a task");
-    assert_eq!((&claim.task, claim.attempt), (&task, 2));
+    assert_eq!((&claim.job, claim.attempt), (&job, 2));
     claim.complete(Bytes::new()).await.expect("commit the result");
-    // No worker has this ability, so the task misses its start deadline.
+    // No worker has this ability, so the job misses its start deadline.
     let needs = vec!["gpu".to_owned()];
     let options = no_backoff().schedule_to_start(Duration::from_millis(200)).needs(needs);
     let waiting = submitted(&queue, options).await;
@@ -342,7 +342,7 @@ async fn deadlines_are_enforced_without_a_master() {
 }
 
 /// The worker's `assign/<id>` znode must be deleted. Otherwise, every other worker would check that
-/// znode for orphaned tasks.
+/// znode for orphaned jobs.
 #[tokio::test]
 async fn unregistering_deletes_the_assignment_parent() {
     let fixture = Fixture::start();
@@ -369,12 +369,12 @@ async fn retry_goes_to_another_worker() {
     let other = TaskQueue::new(fixture.client().await, &root);
     submitted(&other, no_backoff()).await;
     let _held = other.claim("other").await.expect("register the other worker");
-    let task = submitted(&failing, no_backoff()).await;
+    let job = submitted(&failing, no_backoff()).await;
     let claim = failing.claim("failing").await.expect("claim a task");
     claim.fail("broken").await.expect("fail the attempt");
     let newer = submitted(&failing, no_backoff()).await;
     let claim = failing.claim("failing").await.expect("claim a task");
-    assert_eq!(claim.task, newer);
+    assert_eq!(claim.job, newer);
     let retry = other.claim("other").await.expect("claim the retry");
-    assert_eq!((&retry.task, retry.attempt), (&task, 2));
+    assert_eq!((&retry.job, retry.attempt), (&job, 2));
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
 use pinfold_recipes::{
-    Master, MissedTimes, ScheduleDefinition, Schedules, TaskOptions, TaskQueue, TaskState, Worker,
+    Master, MissedTimes, Place, ScheduleDefinition, Schedules, TaskOptions, TaskQueue, Worker,
 };
 use pinfold_server::embedded::Server;
 use pinfold_testkit::relay::Relay;
@@ -20,7 +20,7 @@ use crate::fixture::{
 
 const ROOT: &str = "/app";
 const HOUR_MS: i64 = 3_600_000;
-/// How long a task may take to arrive. This is far below every delay that a step has to cut short.
+/// How long a job may take to arrive. This is far below every delay that a step has to cut short.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A queue whose submitter, master and worker each have their own estimate of the servers' clock.
@@ -75,7 +75,7 @@ impl Setup {
         timeout(PATIENCE, next_assignment(&self.worker)).await.expect("a task").payload
     }
 
-    /// Asserts that no task is due, by checking that a task submitted now is assigned first.
+    /// Asserts that no job is due, by checking that a job submitted now is assigned first.
     async fn assert_none_due(&self) {
         self.submit("marker", TaskOptions::new()).await;
         assert_eq!(self.next_payload().await, "marker");
@@ -83,11 +83,11 @@ impl Setup {
 }
 
 #[tokio::test]
-async fn step_forward_makes_delayed_tasks_due() {
+async fn step_forward_makes_delayed_jobs_due() {
     let setup = Setup::start().await;
     let not_before_ms = setup.client.wall_ms() + 3 * HOUR_MS;
     setup.submit("point", TaskOptions::new().not_before_ms(not_before_ms)).await;
-    // The step must not use up the time that the task may wait for a worker.
+    // The step must not use up the time that the job may wait for a worker.
     setup.submit("duration", delayed(1).schedule_to_start(Duration::from_secs(60))).await;
     setup.assert_none_due().await;
     setup.server.step_clock(2 * HOUR_MS);
@@ -98,12 +98,12 @@ async fn step_forward_makes_delayed_tasks_due() {
 }
 
 #[tokio::test]
-async fn task_submitted_after_an_idle_period_does_not_expire() {
+async fn job_submitted_after_an_idle_period_does_not_expire() {
     let server = Server::start().expect("start a server");
     let client = connect_with_long_session(&server.address()).await;
     let master = start_master(&client, ROOT, "m").await;
     wait_until_elected(&master).await;
-    // Leave the master idle for longer than the task's start deadline.
+    // Leave the master idle for longer than the job's start deadline.
     server.step_clock(10_000);
     advance_clock(Duration::from_secs(10)).await;
     let options = TaskOptions::new().schedule_to_start(Duration::from_millis(9_900));
@@ -116,13 +116,13 @@ async fn task_submitted_after_an_idle_period_does_not_expire() {
 async fn step_forward_reaches_a_waiting_claim() {
     let server = Server::start().expect("start a server");
     let queue = TaskQueue::new(connect(&server).await, ROOT);
-    let task = queue.submit_with("later".into(), delayed(1)).await.expect("submit");
+    let job = queue.submit_with("later".into(), delayed(1)).await.expect("submit");
     queue.submit_with("now".into(), TaskOptions::new()).await.expect("submit");
     let first = queue.claim("w").await.expect("claim");
     assert_eq!(first.payload, "now");
     server.step_clock(2 * HOUR_MS);
     let second = timeout(PATIENCE, queue.claim("w")).await.expect("a task").expect("claim");
-    assert_eq!(second.task, task);
+    assert_eq!(second.job, job);
 }
 
 #[tokio::test]
@@ -172,7 +172,7 @@ async fn interval_keeps_running_after_a_step_back() {
     let before = last_ms().await;
     for (step_hours, is_correction) in [(-1, false), (-24, true)] {
         setup.server.step_clock(step_hours * HOUR_MS);
-        // Discard the tasks from before the step.
+        // Discard the jobs from before the step.
         setup.submit("marker", TaskOptions::new()).await;
         while setup.next_payload().await != "marker" {}
         for _ in 0..3 {
@@ -208,13 +208,13 @@ async fn reconnect_after_a_step_forward_keeps_the_time_limits() {
     setup.next_payload().await;
     setup.server.step_clock(HOUR_MS);
     setup.master_link.cut();
-    // This task fails once the master enforces time limits again.
+    // This job fails once the master enforces time limits again.
     let overdue = TaskOptions::new().start_to_close(Duration::from_millis(100)).max_attempts(1);
     let overdue = submit(overdue).await;
     while next_assignment(&setup.worker).await.task != overdue {}
     setup.queue.result(&overdue).await.expect("an outcome");
-    for (task, state) in [(waiting, TaskState::Waiting), (running, TaskState::Assigned)] {
-        let status = setup.queue.status(&task).await.expect("status").expect("a task");
+    for (job, state) in [(waiting, Place::Waiting), (running, Place::Assigned)] {
+        let status = setup.queue.status(&job).await.expect("status").expect("a task");
         assert_eq!((status.state, status.setback), (state, None));
     }
 }
@@ -223,7 +223,7 @@ async fn reconnect_after_a_step_forward_keeps_the_time_limits() {
 async fn frequent_reconnects_do_not_hide_a_missed_heartbeat() {
     let setup = Setup::start().await;
     let options = TaskOptions::new().heartbeat(Duration::from_millis(600)).max_attempts(1);
-    let task = setup.queue.submit_with("hangs".into(), options).await.expect("submit");
+    let job = setup.queue.submit_with("hangs".into(), options).await.expect("submit");
     setup.worker.progress(&next_assignment(&setup.worker).await, b"").await.expect("progress");
     let reconnects = async {
         // If a cut interrupts the revocation, the master repeats it after 5 s of being connected.
@@ -235,7 +235,7 @@ async fn frequent_reconnects_do_not_hide_a_missed_heartbeat() {
     };
     tokio::select! {
         () = reconnects => panic!("the task is still running"),
-        outcome = setup.queue.result(&task) => {
+        outcome = setup.queue.result(&job) => {
             let reason = outcome.expect("an outcome").result.expect_err("a failure");
             assert!(reason.starts_with("no sign of progress"), "{reason}");
         }

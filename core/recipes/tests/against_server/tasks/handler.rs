@@ -1,4 +1,4 @@
-//! Tests that a worker settles the task and keeps running however its handler fails or hangs.
+//! Tests that a worker settles the job and keeps running however its handler fails or hangs.
 
 use std::future::pending;
 use std::time::Duration;
@@ -8,8 +8,8 @@ use futures::FutureExt;
 use pinfold_client::{Acl, Client, CreateMode};
 use pinfold_recipes::internal::FailedAttempt;
 use pinfold_recipes::{
-    Assignment, Cause, Failure, Functions, MAX_PAYLOAD, MasterEvent, TaskId, TaskOptions,
-    TaskQueue, TaskState, Worker, WorkerOptions,
+    Assignment, Cause, Failure, Functions, JobId, MAX_PAYLOAD, MasterEvent, Place, TaskOptions,
+    TaskQueue, Worker, WorkerOptions,
 };
 use tokio::sync::{mpsc, watch};
 use tokio::task::unconstrained;
@@ -17,8 +17,8 @@ use tokio::task::unconstrained;
 use crate::fixture::{Fixture, spawn_echo_worker, start_master, start_worker};
 
 /// A handler whose behavior is selected by the payload.
-async fn run_command(task: Assignment, hung: mpsc::UnboundedSender<()>) -> Result<Bytes, Failure> {
-    match &task.payload[..] {
+async fn run_command(job: Assignment, hung: mpsc::UnboundedSender<()>) -> Result<Bytes, Failure> {
+    match &job.payload[..] {
         b"fail" => Err("it did not work".into()),
         b"panic" => unwind(String::from("no way")),
         b"large" => Ok(Bytes::from(vec![0; MAX_PAYLOAD + 1])),
@@ -27,7 +27,7 @@ async fn run_command(task: Assignment, hung: mpsc::UnboundedSender<()>) -> Resul
             let _guard = Guard(hung);
             pending().await
         }
-        _ => Ok(task.payload),
+        _ => Ok(job.payload),
     }
 }
 
@@ -54,11 +54,11 @@ async fn worker_survives_every_kind_of_handler_failure() {
     let w = start_worker(&fixture.client().await, &root, "w", 1).await;
     let (hung, mut dropped) = mpsc::unbounded_channel();
     let serving = tokio::spawn(async move {
-        w.serve(move |task: Assignment| {
-            if task.payload == "at once" {
+        w.serve(move |job: Assignment| {
+            if job.payload == "at once" {
                 unwind("before any await");
             }
-            run_command(task, hung.clone())
+            run_command(job, hung.clone())
         })
         .await;
     });
@@ -75,10 +75,10 @@ async fn worker_survives_every_kind_of_handler_failure() {
         let options = TaskOptions::new()
             .max_attempts(if payload == "large" { 3 } else { 1 })
             .start_to_close(Duration::from_millis(if payload == "hang" { 300 } else { 0 }));
-        let task = queue.submit_with(Bytes::from(payload), options).await.expect("submit");
-        queue.result(&task).await.expect("get the dead letter");
+        let job = queue.submit_with(Bytes::from(payload), options).await.expect("submit");
+        queue.result(&job).await.expect("get the dead letter");
         let letter =
-            queue.dead_letter(&task).await.expect("send the query").expect("find the dead letter");
+            queue.dead_letter(&job).await.expect("send the query").expect("find the dead letter");
         assert_eq!(letter.cause, cause, "{payload}: {}", letter.reason);
         assert!(letter.reason.contains(reason), "{payload}: {}", letter.reason);
         assert_eq!(letter.attempt, 1);
@@ -95,16 +95,16 @@ fn named(name: &str) -> TaskOptions {
     TaskOptions::new().name(name)
 }
 
-async fn shout(task: Assignment) -> Result<Bytes, Failure> {
-    Ok(task.payload.to_ascii_uppercase().into())
+async fn shout(job: Assignment) -> Result<Bytes, Failure> {
+    Ok(job.payload.to_ascii_uppercase().into())
 }
 
-async fn count(task: Assignment) -> Result<Bytes, Failure> {
-    Ok(task.payload.len().to_string().into())
+async fn count(job: Assignment) -> Result<Bytes, Failure> {
+    Ok(job.payload.len().to_string().into())
 }
 
 #[tokio::test]
-async fn tasks_are_dispatched_by_function_name() {
+async fn jobs_are_dispatched_by_function_name() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -121,8 +121,8 @@ async fn tasks_are_dispatched_by_function_name() {
     let w = Worker::start(&client, &root, options).await.expect("start a worker");
     let serving = tokio::spawn(async move { w.serve(functions).await });
     let queue = TaskQueue::new(client.clone(), &root);
-    // Simulate a master that does not support functions by assigning an unnamed task directly. Our
-    // worker must decline the task. The task can then go to a worker that has no named functions.
+    // Simulate a master that does not support functions by assigning an unnamed job directly. Our
+    // worker must decline the job. The job can then go to a worker that has no named functions.
     let plain = format!("{root}/assign/w/t-0999999999");
     let record = "{\"attempt\":1}\nplain";
     client
@@ -130,8 +130,8 @@ async fn tasks_are_dispatched_by_function_name() {
         .await
         .expect("create the assignment");
     for (name, result) in [("shout", "HELLO"), ("count", "5")] {
-        let task = queue.submit_with(Bytes::from("hello"), named(name)).await.expect("submit");
-        let done = queue.result(&task).await.expect("get the result");
+        let job = queue.submit_with(Bytes::from("hello"), named(name)).await.expect("submit");
+        let done = queue.result(&job).await.expect("get the result");
         assert_eq!((done.worker.as_str(), done.result), ("w", Ok(Bytes::from(result))));
     }
     let unknown = queue.submit_with(Bytes::new(), named("paint")).await.expect("submit");
@@ -139,10 +139,10 @@ async fn tasks_are_dispatched_by_function_name() {
     let assignment = crate::fixture::next_assignment(&other).await;
     assert_eq!((assignment.payload.as_ref(), assignment.name.as_str()), (&b"plain"[..], ""));
     let status = queue.status(&unknown).await.expect("send the query").expect("find the task");
-    assert_eq!(status.state, TaskState::Waiting);
+    assert_eq!(status.state, Place::Waiting);
     let abilities = ["paint()".to_owned()];
     let claim = queue.claim_able("painter", &abilities).await.expect("claim a task");
-    assert_eq!((&claim.task, claim.name.as_str()), (&unknown, "paint"));
+    assert_eq!((&claim.job, claim.name.as_str()), (&unknown, "paint"));
     claim.fail(Failure::fatal("no brush")).await.expect("fail the task");
     let letter =
         queue.dead_letter(&unknown).await.expect("send the query").expect("find the dead letter");
@@ -159,43 +159,43 @@ async fn failure_is_reported_and_kept_in_dead_letter_and_replay() {
     let w = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let options = TaskOptions::new().initial_backoff(Duration::ZERO);
-    let task = queue.submit_with(Bytes::new(), options).await.expect("submit");
+    let job = queue.submit_with(Bytes::new(), options).await.expect("submit");
     let first = crate::fixture::next_assignment(&w).await;
     let trace = "File \"a.py\", line 1".to_owned();
     let (event, failed) =
         tokio::join!(w.host().next_failure(), w.fail_traced(&first, "no", trace.clone()));
     failed.expect("fail the attempt");
     let reason = "no".to_owned();
-    assert_eq!(event, FailedAttempt { task: task.clone(), attempt: 1, reason, trace });
+    assert_eq!(event, FailedAttempt { job: job.clone(), attempt: 1, reason, trace });
     crate::fixture::next_assignment(&w).await;
     // A cancellation has no stack trace, so the dead letter keeps the trace of the last failure.
-    assert!(queue.cancel(&task, "enough").await.expect("cancel"));
+    assert!(queue.cancel(&job, "enough").await.expect("cancel"));
     let letter =
-        queue.dead_letter(&task).await.expect("send the query").expect("find the dead letter");
+        queue.dead_letter(&job).await.expect("send the query").expect("find the dead letter");
     assert_eq!((letter.reason.as_str(), letter.trace.len()), ("enough", 19));
     queue.pause().await.expect("pause");
-    let again = queue.replay(&task).await.expect("replay");
+    let again = queue.replay(&job).await.expect("replay");
     let status = queue.status(&again).await.expect("send the query").expect("find a waiting task");
     assert_eq!(status.setback, Some((Cause::Cancelled, "enough".to_owned())));
 }
 
-/// Submits short tasks until more than `slots` of them are assigned at once, and returns them.
-async fn submit_until_prefetched(client: &Client, root: &str, slots: usize) -> Vec<TaskId> {
+/// Submits short jobs until more than `slots` of them are assigned at once, and returns them.
+async fn submit_until_prefetched(client: &Client, root: &str, slots: usize) -> Vec<JobId> {
     let queue = TaskQueue::new(client.clone(), root);
-    let mut tasks = Vec::new();
+    let mut jobs = Vec::new();
     loop {
         let counts = queue.counts().await.expect("count the tasks");
         if counts.assigned > slots as u64 {
-            return tasks;
+            return jobs;
         }
         if counts.waiting < 100 {
-            tasks.extend(queue.submit_many(vec![Bytes::new(); 200]).await.expect("submit"));
+            jobs.extend(queue.submit_many(vec![Bytes::new(); 200]).await.expect("submit"));
         }
     }
 }
 
 #[tokio::test]
-async fn prefetched_tasks_go_to_another_worker_when_handlers_become_slow() {
+async fn prefetched_jobs_go_to_another_worker_when_handlers_become_slow() {
     const SLOTS: usize = 8;
     let fixture = Fixture::start();
     let client = fixture.client().await;
@@ -204,22 +204,22 @@ async fn prefetched_tasks_go_to_another_worker_when_handlers_become_slow() {
     let worker = start_worker(&client, &root, "w", SLOTS as u32).await;
     let (is_slow, slow) = watch::channel(false);
     let (hung_tx, mut hung) = mpsc::unbounded_channel();
-    let serve = worker.serve(move |task: Assignment| {
-        let hung = slow.borrow().then(|| hung_tx.send(task.task.clone()));
-        async move { if hung.is_some() { pending().await } else { Ok(task.payload) } }
+    let serve = worker.serve(move |job: Assignment| {
+        let hung = slow.borrow().then(|| hung_tx.send(job.task.clone()));
+        async move { if hung.is_some() { pending().await } else { Ok(job.payload) } }
     });
     let drive = async {
         let queue = TaskQueue::new(client.clone(), &root);
-        let mut tasks = submit_until_prefetched(&client, &root, SLOTS).await;
+        let mut jobs = submit_until_prefetched(&client, &root, SLOTS).await;
         is_slow.send_replace(true);
-        tasks.extend(queue.submit_many(vec![Bytes::new(); 50]).await.expect("submit"));
+        jobs.extend(queue.submit_many(vec![Bytes::new(); 50]).await.expect("submit"));
         for _ in 0..SLOTS {
             let stuck = hung.recv().await.expect("the handler is alive");
-            tasks.retain(|task| *task != stuck);
+            jobs.retain(|job| *job != stuck);
         }
         spawn_echo_worker(start_worker(&client, &root, "other", 16).await);
-        for task in &tasks {
-            assert_eq!(queue.result(task).await.expect("result").attempt, 1, "{task}");
+        for job in &jobs {
+            assert_eq!(queue.result(job).await.expect("result").attempt, 1, "{job}");
         }
     };
     tokio::select! {

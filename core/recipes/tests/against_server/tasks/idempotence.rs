@@ -1,4 +1,4 @@
-//! Tests that an idempotence key maps to one task, even if replies are lost.
+//! Tests that an idempotence key maps to one job, even if replies are lost.
 
 use std::time::Duration;
 
@@ -14,32 +14,32 @@ fn keyed(key: &str) -> TaskOptions {
 }
 
 #[tokio::test]
-async fn same_key_returns_the_same_task_even_after_completion() {
+async fn same_key_returns_the_same_job_even_after_completion() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
     let special = "a/b c%é..";
-    let task = queue.submit_with(Bytes::from_static(b"1"), keyed(special)).await.expect("submit");
+    let job = queue.submit_with(Bytes::from_static(b"1"), keyed(special)).await.expect("submit");
     let again =
         queue.submit_with(Bytes::from_static(b"2"), keyed(special)).await.expect("resubmit");
-    assert_eq!(again, task);
+    assert_eq!(again, job);
     let other = queue.submit_with(Bytes::from_static(b"3"), keyed("a")).await.expect("submit");
-    assert_ne!(other, task);
+    assert_ne!(other, job);
     let claim = queue.claim("w").await.expect("claim a task");
-    assert_eq!((&claim.task, &claim.payload[..]), (&task, &b"1"[..]));
+    assert_eq!((&claim.job, &claim.payload[..]), (&job, &b"1"[..]));
     claim.complete(Bytes::new()).await.expect("commit the result");
     let again =
         queue.submit_with(Bytes::from_static(b"4"), keyed(special)).await.expect("resubmit");
-    assert_eq!(again, task);
+    assert_eq!(again, job);
     assert_eq!(queue.counts().await.expect("get the counts").waiting, 1);
     // The first character is above U+FFFF, which ZooKeeper does not allow in a path.
     let non_bmp = "\u{20bb7}野家";
-    let task = queue.submit_with(Bytes::new(), keyed(non_bmp)).await.expect("submit");
-    assert_eq!(queue.submit_with(Bytes::new(), keyed(non_bmp)).await.expect("resubmit"), task);
+    let job = queue.submit_with(Bytes::new(), keyed(non_bmp)).await.expect("submit");
+    assert_eq!(queue.submit_with(Bytes::new(), keyed(non_bmp)).await.expect("resubmit"), job);
 }
 
 #[tokio::test]
-async fn concurrent_submissions_with_one_key_create_one_task() {
+async fn concurrent_submissions_with_one_key_create_one_job() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let mut submitting = Vec::new();
@@ -52,13 +52,13 @@ async fn concurrent_submissions_with_one_key_create_one_task() {
     for one in submitting {
         all.push(one.await.expect("join the task").expect("submit"));
     }
-    assert!(all.iter().all(|tasks| *tasks == all[0]), "{all:?}");
+    assert!(all.iter().all(|jobs| *jobs == all[0]), "{all:?}");
     let client = fixture.client().await;
     assert_eq!(children(&client, &format!("{root}/tasks")).await.len(), 25);
 }
 
 #[tokio::test]
-async fn lost_reply_does_not_duplicate_a_keyed_task() {
+async fn lost_reply_does_not_duplicate_a_keyed_job() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let direct = fixture.client().await;
@@ -70,9 +70,9 @@ async fn lost_reply_does_not_duplicate_a_keyed_task() {
     let submitted = queue.find_or_submit(vec![call]).await.expect("submit").remove(0);
     assert!(proxy.was_cut());
     assert!(!submitted.existed, "the call has found its own task");
-    let task = submitted.id;
+    let job = submitted.id;
     let other = TaskQueue::new(direct.clone(), &root);
-    assert_eq!(other.submit_with(Bytes::new(), keyed("k")).await.expect("resubmit"), task);
+    assert_eq!(other.submit_with(Bytes::new(), keyed("k")).await.expect("resubmit"), job);
     assert_eq!(children(&direct, &format!("{root}/tasks")).await.len(), 2);
 }
 
@@ -82,38 +82,38 @@ async fn incomplete_key_is_repaired() {
     let root = fixture.root("queue");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let task = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
-    // Remove the task ID from the key. This simulates a submitter that has created the task but has
+    let job = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
+    // Remove the job ID from the key. This simulates a submitter that has created the job but has
     // not yet written its ID to the key.
     let key = format!("{root}/keys/k");
     let whole = client.get(&key).await.expect("read the key").0;
     let text = String::from_utf8(whole.to_vec()).expect("valid UTF-8");
-    assert!(text.contains(task.as_str()));
-    let half = text.replace(&format!(",\"task\":\"{task}\""), "");
+    assert!(text.contains(job.as_str()));
+    let half = text.replace(&format!(",\"task\":\"{job}\""), "");
     assert_ne!(half, text);
     client.set(&key, half, -1).await.expect("overwrite the znode");
-    assert_eq!(queue.submit_with(Bytes::new(), keyed("k")).await.expect("resubmit"), task);
+    assert_eq!(queue.submit_with(Bytes::new(), keyed("k")).await.expect("resubmit"), job);
     assert_eq!(
         client.get(&key).await.expect("read the key").0,
         whole,
         "the key should be repaired"
     );
-    // If the key's task does not exist, the key can be reused.
+    // If the key's job does not exist, the key can be reused.
     client.set(&key, "{\"id\":\"nobody\"}\n", -1).await.expect("overwrite the znode");
     let next = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
-    assert!(next > task);
+    assert!(next > job);
 }
 
 #[tokio::test]
-async fn key_is_free_once_its_task_has_been_deleted_by_hand() {
+async fn key_is_free_once_its_job_has_been_deleted_by_hand() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let task = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
-    client.delete(&format!("{root}/tasks/{task}"), -1).await.expect("delete the task");
+    let job = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
+    client.delete(&format!("{root}/tasks/{job}"), -1).await.expect("delete the task");
     let next = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
-    assert!(next > task);
+    assert!(next > job);
     assert_eq!(queue.submit_with(Bytes::new(), keyed("k")).await.expect("resubmit"), next);
 }
 
@@ -134,12 +134,12 @@ async fn late_reply_does_not_change_a_key_that_was_created_again() {
     let claim = direct.claim("w").await.expect("claim the task");
     // The call does not see its reply until it is polled again.
     claim.complete(Bytes::new()).await.expect("commit the result");
-    assert!(direct.forget(&claim.task).await.expect("forget"));
+    assert!(direct.forget(&claim.job).await.expect("forget"));
     let key = format!("{root}/keys/k");
     let record = "{\"id\":\"another\"}\n";
     let acl = Acl::open_unsafe();
     client.create(&key, record, CreateMode::Persistent, &acl).await.expect("create the key");
-    assert_eq!(late.await.expect("submit"), claim.task);
+    assert_eq!(late.await.expect("submit"), claim.job);
     assert_eq!(distant.get(&key).await.expect("read the key").0, record);
 }
 
@@ -149,12 +149,12 @@ async fn concurrent_calls_with_one_key_take_effect_in_their_order() {
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
     let first_wins = TaskOptions::new().key("other").key_until(KeyUntil::Finished);
     for (options, expected) in [(replacing(), "199"), (first_wins, "0")] {
-        // The second round finds a key whose task has finished.
+        // The second round finds a key whose job has finished.
         for _ in 0..2 {
             let submit = |n: u32| queue.submit_with(n.to_string().into(), options.clone());
-            let tasks = try_join_all((0..200).map(submit)).await.expect("submit");
+            let jobs = try_join_all((0..200).map(submit)).await.expect("submit");
             let claim = queue.claim("w").await.expect("claim the task");
-            assert!(tasks.iter().all(|task| *task == claim.task), "{tasks:?}");
+            assert!(jobs.iter().all(|job| *job == claim.job), "{jobs:?}");
             assert_eq!(claim.payload, expected);
             claim.complete(Bytes::new()).await.expect("commit the result");
         }
@@ -171,7 +171,7 @@ async fn large_batch_of_replacements_guards_few_keys_at_a_time() {
     let options = |n| TaskOptions::new().key(format!("k{n}")).replace(true);
     let submit =
         || queue.submit_batch_with((0..1_500).map(|n| (Bytes::new(), options(n))).collect());
-    let tasks = submit().await.expect("submit");
+    let jobs = submit().await.expect("submit");
     // ZooKeeper before 3.6 cannot list ephemeral znodes.
     let Ok(guards) = client.get_ephemerals(&format!("{root}/keys")).await else { return };
     assert_eq!(guards, [""; 0]);
@@ -182,7 +182,7 @@ async fn large_batch_of_replacements_guards_few_keys_at_a_time() {
         }
     };
     tokio::select! {
-        replaced = submit() => assert_eq!(replaced.expect("replace"), tasks),
+        replaced = submit() => assert_eq!(replaced.expect("replace"), jobs),
         () = count_guards => {}
     }
 }
@@ -203,8 +203,8 @@ async fn concurrent_submissions_take_an_expired_key_over_once() {
         for _ in 0..5 {
             let submits =
                 queues.iter().map(|queue| queue.submit_with(Bytes::new(), options.clone()));
-            let tasks = try_join_all(submits).await.expect("submit");
-            assert!(tasks.iter().all(|task| *task == tasks[0]), "{tasks:?}");
+            let jobs = try_join_all(submits).await.expect("submit");
+            assert!(jobs.iter().all(|job| *job == jobs[0]), "{jobs:?}");
             assert_eq!(queues[0].counts().await.expect("get the counts").waiting, 1);
             let claim = queues[0].claim("w").await.expect("claim the task");
             claim.complete(Bytes::new()).await.expect("commit the result");
@@ -213,7 +213,7 @@ async fn concurrent_submissions_take_an_expired_key_over_once() {
 }
 
 #[tokio::test]
-async fn key_outlives_the_task_that_it_was_taken_from() {
+async fn key_outlives_the_job_that_it_was_taken_from() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
     let options = TaskOptions::new().key("k").key_until(KeyUntil::Finished);
@@ -234,7 +234,7 @@ async fn lost_reply_does_not_duplicate_a_replacement_that_has_run_since() {
     let root = fixture.root("queue");
     let proxy = fixture.proxy();
     let direct = TaskQueue::new(fixture.client().await, &root);
-    let task = direct.submit_with("old".into(), replacing()).await.expect("submit");
+    let job = direct.submit_with("old".into(), replacing()).await.expect("submit");
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     proxy.close_after(MULTI);
     // A replacement needs no room in the queue.
@@ -248,7 +248,7 @@ async fn lost_reply_does_not_duplicate_a_replacement_that_has_run_since() {
         claim.complete(Bytes::new()).await.expect("commit the result");
         proxy.open();
     };
-    assert_eq!(tokio::join!(replace, run).0.expect("replace"), task);
+    assert_eq!(tokio::join!(replace, run).0.expect("replace"), job);
     assert_eq!(direct.counts().await.expect("get the counts").waiting, 0);
 }
 
@@ -260,11 +260,11 @@ async fn replacement_withdraws_an_offer_that_has_not_started() {
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 1).await;
-    let task = queue.submit_with("old".into(), replacing()).await.expect("submit");
+    let job = queue.submit_with("old".into(), replacing()).await.expect("submit");
     let Some(WorkerEvent::Assigned(offer)) = worker.host().next_offer().await else {
         panic!("the worker should receive an offer");
     };
-    assert_eq!(queue.submit_with("new".into(), replacing()).await.expect("replace"), task);
+    assert_eq!(queue.submit_with("new".into(), replacing()).await.expect("replace"), job);
     worker.host().begin(&offer).await.expect_err("the offer has been withdrawn");
     worker.host().free_slot(&offer);
     let started = loop {
@@ -272,6 +272,6 @@ async fn replacement_withdraws_an_offer_that_has_not_started() {
             break started;
         }
     };
-    assert_eq!((&started.task, &started.payload[..], started.attempt), (&task, &b"new"[..], 1));
-    assert_ne!(queue.submit_with("next".into(), replacing()).await.expect("submit"), task);
+    assert_eq!((&started.task, &started.payload[..], started.attempt), (&job, &b"new"[..], 1));
+    assert_ne!(queue.submit_with("next".into(), replacing()).await.expect("submit"), job);
 }

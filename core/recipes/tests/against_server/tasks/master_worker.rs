@@ -24,7 +24,7 @@ fn payloads(count: u32) -> Vec<Bytes> {
 }
 
 #[tokio::test]
-async fn every_task_is_run_and_completed_once() {
+async fn every_job_is_run_and_completed_once() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -35,24 +35,24 @@ async fn every_task_is_run_and_completed_once() {
     for id in ["w1", "w2", "w3"] {
         let worker = start_worker(&fixture.client().await, &root, id, 8).await;
         let runs = runs.clone();
-        let echo = move |task: Assignment| {
+        let echo = move |job: Assignment| {
             runs.fetch_add(1, Ordering::Relaxed);
-            std::future::ready(Ok(task.payload))
+            std::future::ready(Ok(job.payload))
         };
         workers.push(tokio::spawn(async move { worker.serve(echo).await }));
     }
     let queue = TaskQueue::new(client, &root);
     let payloads = payloads(300);
-    let tasks = queue.submit_many(payloads.clone()).await.expect("submit");
-    assert_eq!(all_results(&queue, &tasks).await, payloads);
+    let jobs = queue.submit_many(payloads.clone()).await.expect("submit");
+    assert_eq!(all_results(&queue, &jobs).await, payloads);
 
-    // A worker that pauses returns its prefetched tasks, which are then assigned again.
+    // A worker that pauses returns its prefetched jobs, which are then assigned again.
     let mut assigned = BTreeSet::new();
     let mut completed = 0;
     while completed < 300 {
         match master.next().await.expect("receive an event") {
-            MasterEvent::Assigned { task, .. } => {
-                assigned.insert(task);
+            MasterEvent::Assigned { task: job, .. } => {
+                assigned.insert(job);
             }
             MasterEvent::Completed { worker, .. } => {
                 assert!(worker.starts_with('w'), "{worker:?}");
@@ -76,7 +76,7 @@ async fn every_task_is_run_and_completed_once() {
 /// The previous worker deletes the `assign/<id>` znode when it stops, so the master must recreate
 /// it.
 #[tokio::test]
-async fn worker_that_waited_for_its_id_receives_tasks() {
+async fn worker_that_waited_for_its_id_receives_jobs() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -91,12 +91,12 @@ async fn worker_that_waited_for_its_id_receives_tasks() {
     first.stop().await.expect("stop");
     let next = next.await.expect("start a worker");
     let queue = TaskQueue::new(client, &root);
-    let task = queue.submit_with(Bytes::from("one"), TaskOptions::new()).await.expect("submit");
-    assert_eq!(next_assignment(&next).await.task, task);
-    next.complete(&task, Bytes::new()).await.expect("commit the result");
+    let job = queue.submit_with(Bytes::from("one"), TaskOptions::new()).await.expect("submit");
+    assert_eq!(next_assignment(&next).await.task, job);
+    next.complete(&job, Bytes::new()).await.expect("commit the result");
 }
 
-/// Leftover `assign/<id>` znodes would slow down every search for a task.
+/// Leftover `assign/<id>` znodes would slow down every search for a job.
 #[tokio::test]
 async fn assignment_parents_of_vanished_workers_are_deleted() {
     let fixture = Fixture::start();
@@ -116,11 +116,11 @@ async fn assignment_parents_of_vanished_workers_are_deleted() {
     let master = start_master(&client, &root, "m1").await;
     wait_until_elected(&master).await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
-    assert_eq!(next_assignment(&lost).await.task, task);
+    let job = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
+    assert_eq!(next_assignment(&lost).await.task, job);
     proxy.silence();
     let next = spawn_echo_worker(start_worker(&fixture.client().await, &root, "next", 1).await);
-    assert_eq!(queue.result(&task).await.expect("get the result").worker, "next");
+    assert_eq!(queue.result(&job).await.expect("get the result").worker, "next");
     for name in ["old", "older", "lost"] {
         let parent = format!("{root}/assign/{name}");
         while let (Some(_), mut watch) = client.exists_watch(&parent).await.expect("send the query")
@@ -142,7 +142,7 @@ async fn next_question(master: &Master) -> Question {
 }
 
 #[tokio::test]
-async fn application_assigns_tasks_without_a_strategy() {
+async fn application_assigns_jobs_without_a_strategy() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -151,35 +151,35 @@ async fn application_assigns_tasks_without_a_strategy() {
     let w1 = start_worker(&fixture.client().await, &root, "w1", 1).await;
     let w2 = spawn_echo_worker(start_worker(&fixture.client().await, &root, "w2", 1).await);
     let queue = TaskQueue::new(client, &root);
-    let gpu_task = TaskOptions::new().needs(["gpu"]);
-    let gpu_task = queue.submit_with(Bytes::from("for later"), gpu_task).await.expect("submit");
-    let task = queue.submit_with(Bytes::from("one"), TaskOptions::new()).await.expect("submit");
+    let gpu_job = TaskOptions::new().needs(["gpu"]);
+    let gpu_job = queue.submit_with(Bytes::from("for later"), gpu_job).await.expect("submit");
+    let job = queue.submit_with(Bytes::from("one"), TaskOptions::new()).await.expect("submit");
     let mut question = next_question(&master).await;
-    // Decline the task until both workers have registered.
+    // Decline the job until both workers have registered.
     while question.workers.len() < 2 {
-        master.assign(question.task, None);
+        master.assign(question.job, None);
         question = next_question(&master).await;
     }
-    assert_eq!((&question.task, question.attempt, question.size), (&task, 1, 3));
+    assert_eq!((&question.job, question.attempt, question.size), (&job, 1, 3));
     // If the chosen worker leaves before the answer arrives, the master asks again.
     w1.stop().await.expect("stop");
     while !matches!(master.next().await.expect("receive an event"), MasterEvent::WorkerLeft { .. })
     {
     }
-    master.assign(task.clone(), Some("w1".into()));
+    master.assign(job.clone(), Some("w1".into()));
     let question = next_question(&master).await;
-    assert_eq!((&question.task, question.workers.len()), (&task, 1));
-    master.assign(task.clone(), Some("w2".into()));
-    assert_eq!(queue.result(&task).await.expect("get the result").worker, "w2");
-    // The master asks about the other task once a worker with the required ability registers.
+    assert_eq!((&question.job, question.workers.len()), (&job, 1));
+    master.assign(job.clone(), Some("w2".into()));
+    assert_eq!(queue.result(&job).await.expect("get the result").worker, "w2");
+    // The master asks about the other job once a worker with the required ability registers.
     let gpu_options =
         WorkerOptions { abilities: vec!["gpu".into()], ..WorkerOptions::new("w3", 1) };
     let w3 =
         Worker::start(&fixture.client().await, &root, gpu_options).await.expect("start a worker");
     let question = next_question(&master).await;
-    assert_eq!((&question.task, question.workers[0].worker.as_str()), (&gpu_task, "w3"));
-    master.assign(gpu_task.clone(), Some("w3".into()));
-    assert_eq!(next_assignment(&w3).await.task, gpu_task);
+    assert_eq!((&question.job, question.workers[0].worker.as_str()), (&gpu_job, "w3"));
+    master.assign(gpu_job.clone(), Some("w3".into()));
+    assert_eq!(next_assignment(&w3).await.task, gpu_job);
     w2.abort();
 }
 
@@ -195,16 +195,16 @@ async fn standby_master_takes_over_from_stored_state() {
     let w1 = start_worker(&fixture.client().await, &root, "w1", 2).await;
     let queue = TaskQueue::new(user, &root);
     let payloads = payloads(20);
-    let tasks = queue.submit_many(payloads.clone()).await.expect("submit");
+    let jobs = queue.submit_many(payloads.clone()).await.expect("submit");
     let a = next_assignment(&w1).await;
     let b = next_assignment(&w1).await;
-    // Disconnect the first master while two tasks are assigned and the rest are waiting.
+    // Disconnect the first master while two jobs are assigned and the rest are waiting.
     proxy.silence();
     w1.complete(&a.task, a.payload).await.expect("commit without a master");
     w1.complete(&b.task, b.payload).await.expect("commit without a master");
     let w1 = spawn_echo_worker(w1);
     assert!(wait_until_elected(&second).await > token);
-    assert_eq!(all_results(&queue, &tasks).await, payloads);
+    assert_eq!(all_results(&queue, &jobs).await, payloads);
     proxy.open();
     loop {
         // The first master learns that it has lost leadership, and rejoins the election.
@@ -242,13 +242,13 @@ async fn deposed_master_stops_assigning() {
     let w = spawn_echo_worker(start_worker(&fixture.client().await, &root, "w", 4).await);
     let queue = TaskQueue::new(client, &root);
     let payloads = payloads(10);
-    let tasks = queue.submit_many(payloads.clone()).await.expect("submit");
-    assert_eq!(all_results(&queue, &tasks).await, payloads);
+    let jobs = queue.submit_many(payloads.clone()).await.expect("submit");
+    assert_eq!(all_results(&queue, &jobs).await, payloads);
     w.abort();
 }
 
 #[tokio::test]
-async fn reassigned_task_has_one_result() {
+async fn reassigned_job_has_one_result() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -259,42 +259,42 @@ async fn reassigned_task_has_one_result() {
     let w1 = start_worker(&cut_off, &root, "w1", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let options = TaskOptions::new();
-    let task = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
+    let job = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
     let first = next_assignment(&w1).await;
-    assert_eq!((&first.task, first.attempt), (&task, 1));
+    assert_eq!((&first.task, first.attempt), (&job, 1));
 
     wait_for_start_record(&client, &root, "w1").await;
     proxy.silence();
     let w2 = start_worker(&fixture.client().await, &root, "w2", 1).await;
     let second = next_assignment(&w2).await;
-    assert_eq!((&second.task, second.attempt), (&task, 2));
+    assert_eq!((&second.task, second.attempt), (&job, 2));
     assert!(second.token > first.token);
-    // The first worker reported the revocation before the task could be reassigned.
+    // The first worker reported the revocation before the job could be reassigned.
     match w1.next().await {
         Some(WorkerEvent::Revoked { task: revoked, token, cause, .. }) => {
-            assert_eq!((&revoked, token, cause), (&task, first.token, Cause::Vanished));
+            assert_eq!((&revoked, token, cause), (&job, first.token, Cause::Vanished));
         }
         other => panic!("{other:?}"),
     }
     assert_eq!(w1.next().await, Some(WorkerEvent::SessionLost));
-    w2.complete(&task, Bytes::from_static(b"w2")).await.expect("commit the result");
+    w2.complete(&job, Bytes::from_static(b"w2")).await.expect("commit the result");
     proxy.open();
     wait_for_expiry(&cut_off).await;
-    let late = w1.complete(&task, Bytes::from_static(b"w1")).await.expect_err("task was lost");
+    let late = w1.complete(&job, Bytes::from_static(b"w1")).await.expect_err("task was lost");
     assert_eq!(late.name(), "CLAIM_LOST");
     assert_eq!(w1.next().await, Some(WorkerEvent::SessionRenewed));
 
-    let result = queue.result(&task).await.expect("get the result");
+    let result = queue.result(&job).await.expect("get the result");
     assert_eq!((result.worker.as_str(), result.attempt), ("w2", 2));
     assert_eq!(result.result, Ok(Bytes::from_static(b"w2")));
     let counts = queue.counts().await.expect("get the counts");
     assert_eq!((counts.done, counts.assigned, counts.waiting), (1, 0, 0));
-    // The first worker receives tasks again on its new session.
+    // The first worker receives jobs again on its new session.
     let options = TaskOptions::new();
     w2.stop().await.expect("stop");
-    let task = queue.submit_with(Bytes::from_static(b"q"), options).await.expect("submit");
-    assert_eq!(next_assignment(&w1).await.task, task);
-    w1.complete(&task, Bytes::new()).await.expect("commit the result");
+    let job = queue.submit_with(Bytes::from_static(b"q"), options).await.expect("submit");
+    assert_eq!(next_assignment(&w1).await.task, job);
+    w1.complete(&job, Bytes::new()).await.expect("commit the result");
 }
 
 #[tokio::test]
@@ -308,12 +308,12 @@ async fn commit_is_maybe_applied_if_result_is_forgotten_before_next_session() {
     let cut_off = connect_with_short_session(proxy.address()).await;
     let worker = start_worker(&cut_off, &root, "w", 1).await;
     let queue = TaskQueue::new(client, &root);
-    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
+    let job = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let assignment = next_assignment(&worker).await;
     proxy.close_after(MULTI);
     let (committed, ()) = tokio::join!(worker.complete(&assignment, Bytes::new()), async {
-        queue.result(&task).await.expect("get the result");
-        assert!(queue.forget(&task).await.expect("forget"));
+        queue.result(&job).await.expect("get the result");
+        assert!(queue.forget(&job).await.expect("forget"));
         wait_for_expiry(&cut_off).await;
         proxy.open();
     });
@@ -322,7 +322,7 @@ async fn commit_is_maybe_applied_if_result_is_forgotten_before_next_session() {
 }
 
 #[tokio::test]
-async fn failing_task_becomes_a_dead_letter() {
+async fn failing_job_becomes_a_dead_letter() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -331,30 +331,30 @@ async fn failing_task_becomes_a_dead_letter() {
     let w = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client, &root);
     let options = TaskOptions::new();
-    let task = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
+    let job = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
     for attempt in 1..=2 {
         let assignment = next_assignment(&w).await;
         assert_eq!(assignment.attempt, attempt);
-        w.fail(&task, format!("failure {attempt}")).await.expect("fail the attempt");
+        w.fail(&job, format!("failure {attempt}")).await.expect("fail the attempt");
     }
-    let result = queue.result(&task).await.expect("get the dead letter");
+    let result = queue.result(&job).await.expect("get the dead letter");
     assert_eq!((result.result, result.attempt), (Err("failure 2".to_owned()), 2));
     loop {
         if let MasterEvent::Dead { task: dead, reason } =
             leader.next().await.expect("receive an event")
         {
-            assert_eq!((dead, reason.as_str()), (task, "failure 2"));
+            assert_eq!((dead, reason.as_str()), (job, "failure 2"));
             break;
         }
     }
-    // An invalid task record becomes a dead letter that explains the problem, and does not block
+    // An invalid job record becomes a dead letter that explains the problem, and does not block
     // the queue.
     let client = fixture.client().await;
     let path = format!("{root}/tasks/t-9999999999");
     let acl = pinfold_client::Acl::open_unsafe();
     let mode = pinfold_client::CreateMode::Persistent;
     client.create(&path, "junk", mode, &acl).await.expect("create an invalid task");
-    let junk = pinfold_recipes::TaskId::parse("t-9999999999").expect("valid task ID");
+    let junk = pinfold_recipes::JobId::parse("t-9999999999").expect("valid task ID");
     let result = queue.result(&junk).await.expect("get the dead letter");
     assert!(result.result.expect_err("task failed").starts_with("not a record"));
 }
@@ -370,16 +370,16 @@ async fn vanished_worker_counts_as_a_failed_attempt() {
     let w = start_worker(&connect_with_short_session(proxy.address()).await, &root, "w", 1).await;
     let queue = TaskQueue::new(client, &root);
     let options = TaskOptions::new();
-    let task = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
+    let job = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
     next_assignment(&w).await;
     proxy.silence();
-    let result = queue.result(&task).await.expect("get the dead letter");
+    let result = queue.result(&job).await.expect("get the dead letter");
     assert!(result.result.expect_err("task failed").contains("vanished"));
     drop((leader, w));
 }
 
 #[tokio::test]
-async fn stopped_worker_returns_its_tasks() {
+async fn stopped_worker_returns_its_jobs() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -387,23 +387,23 @@ async fn stopped_worker_returns_its_tasks() {
     let w1 = start_worker(&client, &root, "w1", 4).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let payloads = payloads(4);
-    let tasks = queue.submit_many(payloads.clone()).await.expect("submit");
-    for _ in &tasks {
+    let jobs = queue.submit_many(payloads.clone()).await.expect("submit");
+    for _ in &jobs {
         next_assignment(&w1).await;
     }
     w1.stop().await.expect("stop");
     let w2 = start_worker(&client, &root, "w2", 4).await;
-    for _ in &tasks {
+    for _ in &jobs {
         let assignment = next_assignment(&w2).await;
         assert_eq!(assignment.attempt, 1, "a graceful stop should not count as an attempt");
         w2.complete(&assignment.task, assignment.payload).await.expect("commit the result");
     }
-    assert_eq!(all_results(&queue, &tasks).await, payloads);
+    assert_eq!(all_results(&queue, &jobs).await, payloads);
     drop(leader);
 }
 
 #[tokio::test]
-async fn no_task_is_lost_when_master_and_worker_lose_replies() {
+async fn no_job_is_lost_when_master_and_worker_lose_replies() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let for_master = fixture.proxy();
@@ -414,10 +414,10 @@ async fn no_task_is_lost_when_master_and_worker_lose_replies() {
         spawn_echo_worker(start_worker(&connect(for_worker.address()).await, &root, "w", 8).await);
     let queue = TaskQueue::new(fixture.client().await, &root);
     let payloads = payloads(400);
-    let tasks = queue.submit_many(payloads.clone()).await.expect("submit");
+    let jobs = queue.submit_many(payloads.clone()).await.expect("submit");
     let mut results = queue.results();
     let mut seen = 0;
-    while seen < tasks.len() {
+    while seen < jobs.len() {
         let one = results.next().await.expect("get the result").expect("read the stream");
         assert!(one.result.is_ok());
         seen += 1;
@@ -428,7 +428,7 @@ async fn no_task_is_lost_when_master_and_worker_lose_replies() {
         }
     }
     assert!(for_master.was_cut() && for_worker.was_cut());
-    assert_eq!(all_results(&queue, &tasks).await, payloads);
+    assert_eq!(all_results(&queue, &jobs).await, payloads);
     let counts = queue.counts().await.expect("get the counts");
     assert_eq!((counts.waiting, counts.assigned, counts.done, counts.dead), (0, 0, 400, 0));
     w.abort();
@@ -470,8 +470,8 @@ async fn queue_continues_after_a_server_restart() {
     let stopped = tokio::task::spawn_blocking(move || server.stop());
     stopped.await.expect("join the task").expect("stop");
     let server = serve(address).expect("restart the server");
-    let tasks = submitting.await.expect("join the task").expect("submit");
-    assert_eq!(all_results(&queue, &tasks).await, payloads);
+    let jobs = submitting.await.expect("join the task").expect("submit");
+    assert_eq!(all_results(&queue, &jobs).await, payloads);
     let counts = queue.counts().await.expect("get the counts");
     assert_eq!((counts.waiting, counts.assigned, counts.done, counts.dead), (0, 0, 500, 0));
     w1.abort();

@@ -10,7 +10,7 @@ use pinfold_recipes::internal::inspect::{JobFilter, JobReader, JobSelection, Job
 use pinfold_recipes::internal::testing::{Agenda, MemoryQueue, Step};
 use pinfold_recipes::internal::{HandlerOutcome, JobBatch};
 use pinfold_recipes::{
-    Assignment, Failure, KeyUntil, MAX_PAYLOAD, Master, TaskId, TaskOptions, TaskQueue, Worker,
+    Assignment, Failure, JobId, KeyUntil, MAX_PAYLOAD, Master, TaskOptions, TaskQueue, Worker,
     WorkerOptions,
 };
 use serde_json::{Value, json};
@@ -56,19 +56,19 @@ enum Call {
     Cancel(Job),
     Retry(Job),
     Forget(Job),
-    /// Purges the jobs that have the function and the state of this one.
+    /// Purges the jobs that have the task and the state of this one.
     Purge(Job),
     RetryFailed,
 }
 
 /// The IDs that one queue has given to the jobs.
 #[derive(Default)]
-struct Ids(Vec<TaskId>);
+struct Ids(Vec<JobId>);
 
 impl Ids {
     fn job(&mut self, id: &str) -> Job {
         self.0.iter().position(|known| known.as_str() == id).unwrap_or_else(|| {
-            self.0.push(TaskId::parse(id).expect("a task ID"));
+            self.0.push(JobId::parse(id).expect("a task ID"));
             self.0.len() - 1
         })
     }
@@ -76,7 +76,7 @@ impl Ids {
     /// Replaces the IDs in a text with the positions of their jobs.
     fn anonymize(&self, text: &str) -> String {
         let replace =
-            |text: String, (job, id): (Job, &TaskId)| text.replace(id.as_str(), &format!("#{job}"));
+            |text: String, (job, id): (Job, &JobId)| text.replace(id.as_str(), &format!("#{job}"));
         self.0.iter().enumerate().fold(text.to_owned(), replace)
     }
 
@@ -106,7 +106,7 @@ impl Ids {
     fn batch(&self, submit: &Submit, number: usize) -> Result<JobBatch, Error> {
         let id = |job: &Job| self.0[*job].clone();
         let inputs = (1..).map(|at| format!("/{at}")).zip(submit.outputs.iter().map(id));
-        // Each submission has a function of its own, so that a worker can ask for a certain job.
+        // Each submission has a task of its own, so that a worker can ask for a certain job.
         let options = submit.options.clone().name(format!("f{number}"));
         let options =
             if submit.are_outcomes { options.outcomes(inputs) } else { options.inputs(inputs) };
@@ -243,7 +243,7 @@ impl Queues {
         self.compare().await;
     }
 
-    /// Starts `job`, or another job of the same function if the master prefers that.
+    /// Starts `job`, or another job of the same task if the master prefers that.
     async fn start_attempt(&mut self, job: Job) {
         let worker_id = format!("w{}", self.history.len());
         let options =
@@ -285,24 +285,24 @@ impl Queues {
 
     /// Takes the model's steps without running a job, and returns the jobs of a submission.
     fn take_steps(&mut self, agenda: &mut Agenda) -> Vec<Submitted> {
-        let mut jobs = Vec::new();
+        let mut submitted = Vec::new();
         while let Some(step) = self.model.next_step(agenda) {
             match step {
-                Step::Stored { task, .. } => {
-                    self.model_ids.job(&task);
+                Step::Stored { job, .. } => {
+                    self.model_ids.job(&job);
                 }
-                Step::Ready { task, .. } => {
-                    self.ready.insert(self.model_ids.job(&task));
+                Step::Ready { job, .. } => {
+                    self.ready.insert(self.model_ids.job(&job));
                 }
-                Step::Dead { task, .. } => {
-                    self.ready.remove(&self.model_ids.job(&task));
+                Step::Dead { job, .. } => {
+                    self.ready.remove(&self.model_ids.job(&job));
                 }
-                Step::Submitted { tasks, existed } => {
-                    jobs = tasks.into_iter().zip(existed).collect()
+                Step::Submitted { jobs, existed } => {
+                    submitted = jobs.into_iter().zip(existed).collect()
                 }
             }
         }
-        jobs
+        submitted
     }
 
     /// Waits until the master has brought the real queue into the state of the model.
@@ -390,7 +390,7 @@ impl Queues {
         let mut submit = Submit { are_identical: random.bool(), ..Submit::default() };
         let mut options = TaskOptions::new().max_attempts(random.u32(1..3));
         if random.bool() {
-            // The real queue creates the tasks with unused keys first, so one batch has one key.
+            // The real queue creates the jobs with unused keys first, so one batch has one key.
             submit.keys = vec![if random.bool() { "a" } else { "b" }; random.usize(1..3)];
             let until = random.choice([KeyUntil::Started, KeyUntil::Finished, KeyUntil::Deleted]);
             options = until.into_iter().fold(options, TaskOptions::key_until);

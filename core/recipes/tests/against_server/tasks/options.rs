@@ -1,12 +1,12 @@
-//! Tests of a task's options, and of options that a later release stores.
+//! Tests of a job's options, and of options that a later release stores.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, ErrorKind};
 use pinfold_recipes::{
-    Failure, KeyLimit, MAX_METADATA, ScheduleDefinition, Schedules, TaskId, TaskOptions, TaskQueue,
-    TaskState,
+    Failure, JobId, KeyLimit, MAX_METADATA, Place, ScheduleDefinition, Schedules, TaskOptions,
+    TaskQueue,
 };
 use serde_json::{Value, json};
 
@@ -28,8 +28,8 @@ async fn header(client: &Client, path: &str) -> Value {
     serde_json::from_slice(line).expect("a JSON header")
 }
 
-/// Creates a task as a later release would.
-async fn submit_later_task(client: &Client, root: &str) -> TaskId {
+/// Creates a job as a later release would.
+async fn submit_later_job(client: &Client, root: &str) -> JobId {
     pinfold_recipes::ensure_path(client, &format!("{root}/tasks")).await.expect("create the queue");
     let backoff = json!({"initial": 0, "factor": 1, "cap": 0});
     let head = json!({"attempt": 1, "max": 5, "backoff": backoff, "later": later()});
@@ -37,11 +37,11 @@ async fn submit_later_task(client: &Client, root: &str) -> TaskId {
     let mode = CreateMode::PersistentSequential;
     let created = client.create(&path, format!("{head}\npayload"), mode, &Acl::client_default());
     let path = created.await.expect("create the task").path;
-    path.rsplit('/').next().and_then(TaskId::parse).expect("a task ID")
+    path.rsplit('/').next().and_then(JobId::parse).expect("a task ID")
 }
 
 #[tokio::test]
-async fn dead_letter_has_the_options_of_its_task() {
+async fn dead_letter_has_the_options_of_its_job() {
     let limit = KeyLimit { key: "acme".into(), max_running: 2, max_starts: 3, period_ms: 4 };
     let ms = Duration::from_millis;
     let built = TaskOptions::new()
@@ -67,9 +67,9 @@ async fn dead_letter_has_the_options_of_its_task() {
 
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
-    let task = queue.submit_with(Bytes::new(), built.clone()).await.expect("submit");
-    queue.cancel(&task, "").await.expect("cancel");
-    let letter = queue.dead_letter(&task).await.expect("read").expect("a dead letter");
+    let job = queue.submit_with(Bytes::new(), built.clone()).await.expect("submit");
+    queue.cancel(&job, "").await.expect("cancel");
+    let letter = queue.dead_letter(&job).await.expect("read").expect("a dead letter");
     let options = letter.options;
     assert_eq!(options, built);
 
@@ -98,8 +98,8 @@ async fn metadata_survives_retries_dead_letters_and_replays() {
     let queue = TaskQueue::new(client.clone(), &root);
     let metadata = [("request".to_owned(), "r-17\n=".to_owned())];
     let options = TaskOptions::new().max_attempts(2).initial_backoff(Duration::ZERO);
-    let task = queue.submit_with(Bytes::new(), options.metadata(metadata.clone())).await;
-    let task = task.expect("submit");
+    let job = queue.submit_with(Bytes::new(), options.metadata(metadata.clone())).await;
+    let job = job.expect("submit");
 
     let claim = queue.claim("claimant").await.expect("claim");
     assert_eq!(claim.details().metadata, metadata.clone().into());
@@ -113,7 +113,7 @@ async fn metadata_survives_retries_dead_letters_and_replays() {
     worker.fail(&retry, "give up").await.expect("fail the last attempt");
     assert_eq!(worker.details(&retry), None);
 
-    let replayed = queue.replay(&task).await.expect("replay");
+    let replayed = queue.replay(&job).await.expect("replay");
     let replay = next_assignment(&worker).await;
     assert_eq!(worker.details(&replay).expect("held").metadata, metadata.into());
     worker.complete(&replay, Bytes::new()).await.expect("complete");
@@ -152,31 +152,31 @@ async fn claims_dead_letters_and_replays_keep_unknown_fields() {
     let root = fixture.root("queue");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let task = submit_later_task(&client, &root).await;
+    let job = submit_later_job(&client, &root).await;
 
     queue.claim("w").await.expect("claim").release().await.expect("release");
     let claim = queue.claim("w").await.expect("claim again");
     claim.progress(b"half").await.expect("report progress");
-    assert_eq!(header(&client, &format!("{root}/assign/w/{task}")).await["later"], later());
+    assert_eq!(header(&client, &format!("{root}/assign/w/{job}")).await["later"], later());
     claim.fail("try again").await.expect("fail the attempt");
     let claim = queue.claim("w").await.expect("claim the retry");
     claim.fail(Failure::fatal("give up")).await.expect("fail the task");
-    let dead = header(&client, &format!("{root}/dead/{task}")).await;
+    let dead = header(&client, &format!("{root}/dead/{job}")).await;
     assert_eq!((&dead["attempt"], &dead["task"]["later"]), (&json!(2), &later()));
 
-    let replayed = queue.replay(&task).await.expect("replay");
+    let replayed = queue.replay(&job).await.expect("replay");
     queue.cancel(&replayed, "").await.expect("cancel");
     let status = queue.status(&replayed).await.expect("read").expect("a status");
-    assert_eq!(status.state, TaskState::Dead);
+    assert_eq!(status.state, Place::Dead);
     assert_eq!(header(&client, &format!("{root}/dead/{replayed}")).await["task"]["later"], later());
 }
 
 #[tokio::test]
-async fn master_keeps_unknown_fields_when_it_reclaims_a_task() {
+async fn master_keeps_unknown_fields_when_it_reclaims_a_job() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let client = fixture.client().await;
-    let task = submit_later_task(&client, &root).await;
+    let job = submit_later_job(&client, &root).await;
     let _master = start_master(&client, &root, "m").await;
     let relay = fixture.proxy();
     let vanishing = connect_with_short_session(relay.address()).await;
@@ -187,11 +187,11 @@ async fn master_keeps_unknown_fields_when_it_reclaims_a_task() {
 
     let second = start_worker(&client, &root, "second", 1).await;
     assert_eq!(next_assignment(&second).await.attempt, 2);
-    assert_eq!(header(&client, &format!("{root}/assign/second/{task}")).await["later"], later());
+    assert_eq!(header(&client, &format!("{root}/assign/second/{job}")).await["later"], later());
 }
 
 #[tokio::test]
-async fn schedules_and_their_tasks_keep_unknown_fields() {
+async fn schedules_and_their_jobs_keep_unknown_fields() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let client = fixture.client().await;

@@ -29,16 +29,16 @@ async fn waiting(queue: &TaskQueue) -> u64 {
     queue.counts().await.unwrap().waiting
 }
 
-/// Completes and deletes the next task, and returns its payload.
+/// Completes and deletes the next job, and returns its payload.
 async fn finish_next(queue: &TaskQueue) -> Bytes {
     let claim = queue.claim("w").await.unwrap();
     claim.complete(Bytes::new()).await.unwrap();
-    queue.forget(&claim.task).await.unwrap();
+    queue.forget(&claim.job).await.unwrap();
     claim.payload.clone()
 }
 
 #[tokio::test]
-async fn concurrent_relays_create_each_task_once() {
+async fn concurrent_relays_create_each_job_once() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let rows = plain_rows(300);
@@ -65,7 +65,7 @@ async fn lost_reply_is_resolved_by_the_receipts() {
 }
 
 #[tokio::test]
-async fn row_that_found_or_replaced_a_task_is_not_submitted_again() {
+async fn row_that_found_or_replaced_a_job_is_not_submitted_again() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
     let keyed = TaskOptions::new().key("k").key_until(KeyUntil::Finished);

@@ -4,20 +4,20 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
-use pinfold_recipes::{Latency, QueueCounts, TaskId, TaskOptions, TaskQueue};
+use pinfold_recipes::{JobId, Latency, QueueCounts, TaskOptions, TaskQueue};
 
 use crate::fixture::{
     Fixture, SESSION_TIMEOUT, connect_with_short_session, next_assignment, start_master,
     start_worker, wait_until_elected,
 };
 
-async fn submitted(queue: &TaskQueue) -> TaskId {
+async fn submitted(queue: &TaskQueue) -> JobId {
     let options = TaskOptions::new();
     queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit")
 }
 
-/// Waits until the master or the claiming client has seen all earlier tasks, and returns the number
-/// of tasks that it has left waiting. Even in a paused queue, it fails the dependants of a failure.
+/// Waits until the master or the claiming client has seen all earlier jobs, and returns the number
+/// of jobs that it has left waiting. Even in a paused queue, it fails the dependants of a failure.
 async fn left_waiting(queue: &TaskQueue) -> u64 {
     let submit = |options| queue.submit_with(Bytes::new(), options);
     let input = submit(TaskOptions::new().needs(["absent"])).await.expect("submit");
@@ -37,11 +37,11 @@ async fn paused_queue_blocks_claims() {
     queue.pause().await.expect("pause");
     queue.pause().await.expect("pause again");
     assert!(queue.is_paused().await.expect("send the query"));
-    let task = submitted(&queue).await;
+    let job = submitted(&queue).await;
     let claims = TaskQueue::new(fixture.client().await, &root);
     let mut claiming = Box::pin(claims.claim("w"));
     // Poll the `claim` future until the worker is registered. The future only starts looking for
-    // tasks after that.
+    // jobs after that.
     while queue.counts().await.expect("get the counts").workers == 0 {
         assert!(claiming.as_mut().now_or_never().is_none());
     }
@@ -50,11 +50,11 @@ async fn paused_queue_blocks_claims() {
         waiting = left_waiting(&queue) => assert_eq!(waiting, 1),
     }
     queue.resume().await.expect("resume");
-    assert_eq!(claiming.await.expect("claim a task").task, task);
+    assert_eq!(claiming.await.expect("claim a task").job, job);
 }
 
 #[tokio::test]
-async fn paused_queue_assigns_no_tasks_to_workers() {
+async fn paused_queue_assigns_no_jobs_to_workers() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -69,7 +69,7 @@ async fn paused_queue_assigns_no_tasks_to_workers() {
     queue.resume().await.expect("resume");
     let held = next_assignment(&w).await;
     assert_eq!(held.task, first);
-    // A task that is already assigned can still be completed while the queue is paused.
+    // A job that is already assigned can still be completed while the queue is paused.
     queue.pause().await.expect("pause");
     w.complete(&held, Bytes::new()).await.expect("commit the result");
     assert!(queue.result(&first).await.expect("get the result").result.is_ok());
@@ -79,7 +79,7 @@ async fn paused_queue_assigns_no_tasks_to_workers() {
 }
 
 #[tokio::test]
-async fn paused_worker_is_skipped_while_others_receive_tasks() {
+async fn paused_worker_is_skipped_while_others_receive_jobs() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -92,9 +92,9 @@ async fn paused_worker_is_skipped_while_others_receive_tasks() {
         other.resume().await;
         paused.pause().await;
         for _ in 0..5 {
-            let task = submitted(&queue).await;
+            let job = submitted(&queue).await;
             let held = next_assignment(other).await;
-            assert_eq!(held.task, task);
+            assert_eq!(held.task, job);
             other.complete(&held, Bytes::new()).await.expect("commit the result");
         }
     }
@@ -142,7 +142,7 @@ async fn queue_handle_pauses_and_drains_one_worker() {
 }
 
 #[tokio::test]
-async fn drain_waits_for_waiting_and_assigned_tasks() {
+async fn drain_waits_for_waiting_and_assigned_jobs() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
@@ -194,7 +194,7 @@ async fn metrics_report_depth_age_and_latency() {
         let plain = format!("{{\"attempt\":1,\"worker\":\"w\"}}\n{n}");
         claim.complete(Bytes::from_static(b"r")).await.expect("commit the result");
         if n == 1 {
-            let path = format!("{root}/results/{}", claim.task);
+            let path = format!("{root}/results/{}", claim.job);
             client.set(&path, plain, -1).await.expect("overwrite the znode");
         }
     }
@@ -211,7 +211,7 @@ async fn metrics_report_depth_age_and_latency() {
 }
 
 #[tokio::test]
-async fn stop_within_returns_only_tasks_that_exceed_the_limit() {
+async fn stop_within_returns_only_jobs_that_exceed_the_limit() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -221,7 +221,7 @@ async fn stop_within_returns_only_tasks_that_exceed_the_limit() {
     let quick = submitted(&queue).await;
     let held = next_assignment(&a).await;
     let done = tokio::spawn(async move {
-        // The only task completes first, so the stop does not have to wait for its limit.
+        // The only job completes first, so the stop does not have to wait for its limit.
         a.complete(&held, Bytes::new()).await.expect("commit the result");
         a
     });
@@ -263,7 +263,7 @@ async fn stopping_does_not_wait_for_unreachable_servers() {
     assert_eq!(held.attempt, 1);
     proxy.silence();
     let stops = async {
-        // The drain returns when the session is lost, which revokes the worker's tasks.
+        // The drain returns when the session is lost, which revokes the worker's jobs.
         a.drain().await;
         let limit = Duration::from_millis(50);
         tokio::join!(a.stop(), b.stop(), c.stop_within(limit), leader.stop())

@@ -246,10 +246,10 @@ async fn job_that_a_blocked_host_has_received_does_not_start_after_the_hold() {
         let hold = lock.acquire(Bytes::new()).await.unwrap();
         let provided = ProvidedHold::of(&hold);
         let mut providing = Box::pin(provider.provide("s1", &provided, FOREVER));
-        let task = loop {
+        let job = loop {
             tokio::select! {
                 next = host.next_handover() => match next.unwrap() {
-                    Handover::Tasks(mut tasks) => break tasks.remove(0),
+                    Handover::Jobs(mut jobs) => break jobs.remove(0),
                     Handover::Probe => host.confirm_responsive(),
                     Handover::Event(event) => panic!("{event:?}"),
                 },
@@ -259,8 +259,8 @@ async fn job_that_a_blocked_host_has_received_does_not_start_after_the_hold() {
         if is_released {
             hold.release().await.unwrap();
         }
-        assert_eq!(task.attempt, 1);
-        assert_eq!(host.admit(&task.task, task.token).is_none(), is_released);
+        assert_eq!(job.attempt, 1);
+        assert_eq!(host.admit(&job.task, job.token).is_none(), is_released);
     }
 }
 

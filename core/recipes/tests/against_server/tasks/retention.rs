@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, Client, CreateMode, MultiOp};
-use pinfold_recipes::{Master, MasterOptions, TaskId, TaskOptions, TaskQueue, advance_sequences};
+use pinfold_recipes::{JobId, Master, MasterOptions, TaskOptions, TaskQueue, advance_sequences};
 use pinfold_server::embedded::Server;
 use pinfold_testkit::relay::Relay;
 
@@ -24,29 +24,29 @@ fn keeping(age: Duration) -> MasterOptions {
     MasterOptions { retention: Some(age), ..MasterOptions::new("m") }
 }
 
-async fn submit(queue: &TaskQueue, options: TaskOptions) -> TaskId {
+async fn submit(queue: &TaskQueue, options: TaskOptions) -> JobId {
     queue.submit_with(Bytes::new(), options).await.expect("submit")
 }
 
-async fn complete_next(queue: &TaskQueue) -> TaskId {
+async fn complete_next(queue: &TaskQueue) -> JobId {
     let claim = queue.claim("w").await.expect("claim a task");
     claim.complete(Bytes::new()).await.expect("commit the result");
-    claim.task.clone()
+    claim.job.clone()
 }
 
-async fn run(queue: &TaskQueue, options: TaskOptions) -> TaskId {
+async fn run(queue: &TaskQueue, options: TaskOptions) -> JobId {
     submit(queue, options).await;
     complete_next(queue).await
 }
 
-async fn wait_until_deleted(client: &Client, root: &str, task: &TaskId) {
-    let path = format!("{root}/results/{task}");
+async fn wait_until_deleted(client: &Client, root: &str, job: &JobId) {
+    let path = format!("{root}/results/{job}");
     while let (Some(_), mut watch) = client.exists_watch(&path).await.expect("watch the result") {
         watch.next().await;
     }
 }
 
-/// Runs a task, which creates the queue, and adds results as if `count` more had just run.
+/// Runs a job, which creates the queue, and adds results as if `count` more had just run.
 async fn fill(client: &Client, root: &str, count: u32) {
     let first = run(&TaskQueue::new(client.clone(), root), TaskOptions::new()).await;
     let next = first.as_str()[2..].parse::<u32>().expect("a task number") + 1;
@@ -87,19 +87,18 @@ async fn no_operation_lists_all_results() {
         relay.lost(1_000).await;
         relay.cut();
     };
-    let (task, ()) =
-        tokio::join!(queue.submit_with(vec![0; 1_000].into(), TaskOptions::new()), cut);
-    assert_eq!(task.expect("submit"), complete_next(&queue).await);
+    let (job, ()) = tokio::join!(queue.submit_with(vec![0; 1_000].into(), TaskOptions::new()), cut);
+    assert_eq!(job.expect("submit"), complete_next(&queue).await);
     relay.cut_after(MULTI);
     run(&queue, TaskOptions::new()).await;
     expect_cheap("a lost submit");
 
     let keyed = || TaskOptions::new().key("k");
-    let task = run(&queue, keyed()).await;
+    let job = run(&queue, keyed()).await;
     let (record, _) = direct.get("/q/keys/k").await.expect("read the key");
-    let record = String::from_utf8_lossy(&record).replace(task.as_str(), "");
+    let record = String::from_utf8_lossy(&record).replace(job.as_str(), "");
     direct.set("/q/keys/k", record, -1).await.expect("remove the task from its key");
-    assert_eq!(submit(&queue, keyed()).await, task);
+    assert_eq!(submit(&queue, keyed()).await, job);
     expect_cheap("the repair of a key");
 
     let cancelled = submit(&queue, TaskOptions::new()).await;
@@ -148,7 +147,7 @@ async fn count_limit_deletes_the_results_that_finished_first() {
     let _master =
         lead(&client, &root, MasterOptions { max_results: 2, ..MasterOptions::new("m") }).await;
     let number = older.as_str()[2..].parse::<u32>().expect("a task number") - 1;
-    let filled = TaskId::parse(&format!("t-{number:010}")).expect("valid task ID");
+    let filled = JobId::parse(&format!("t-{number:010}")).expect("valid task ID");
     wait_until_deleted(&client, &root, &filled).await;
     claim.complete(Bytes::new()).await.expect("commit the result");
     wait_until_deleted(&client, &root, &older).await;
@@ -159,7 +158,7 @@ async fn count_limit_deletes_the_results_that_finished_first() {
 }
 
 #[tokio::test]
-async fn own_retention_of_a_task_survives_a_change_of_master() {
+async fn own_retention_of_a_job_survives_a_change_of_master() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let client = connect(&fixture.hosts).await;

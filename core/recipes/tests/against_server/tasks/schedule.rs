@@ -1,4 +1,4 @@
-//! Tests of task scheduling against a real server: priorities, delays, abilities, backoff and
+//! Tests of job scheduling against a real server: priorities, delays, abilities, backoff and
 //! deadlines.
 
 use std::time::Duration;
@@ -34,7 +34,7 @@ async fn revoked(worker: &Worker) -> (i64, Cause, String) {
     }
 }
 
-/// Returns tasks whose order does not depend on when the delay of `late` ends.
+/// Returns jobs whose order does not depend on when the delay of `late` ends.
 fn batch() -> Vec<(Bytes, TaskOptions)> {
     vec![
         (body("tomorrow"), plain().delay(Duration::from_secs(86_400)).priority(9)),
@@ -71,14 +71,14 @@ async fn master_assigns_by_priority_delay_and_ability() {
 }
 
 #[tokio::test]
-async fn resumed_queue_starts_with_its_most_urgent_task() {
+async fn resumed_queue_starts_with_its_most_urgent_job() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
     let _leader = start_master(&client, &root, "m").await;
     let w = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
-    // A completed task shows that the master has finished its scan and is assigning.
+    // A completed job shows that the master has finished its scan and is assigning.
     queue.submit_with(body("p"), plain()).await.expect("submit");
     w.complete(&next_assignment(&w).await, Bytes::new()).await.expect("commit the result");
     queue.pause().await.expect("pause");
@@ -116,23 +116,23 @@ async fn failure_backs_off_and_fatal_failure_is_not_retried() {
     let w = start_worker(&client, &root, "w", 4).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let options = plain().initial_backoff(Duration::from_millis(300));
-    let task = queue.submit_with(body("p"), options).await.expect("submit");
+    let job = queue.submit_with(body("p"), options).await.expect("submit");
     let first = next_assignment(&w).await;
     let failed = tokio::time::Instant::now();
     w.fail(&first, "not yet").await.expect("fail the attempt");
     let second = next_assignment(&w).await;
-    assert_eq!((second.attempt, &second.task), (2, &task));
+    assert_eq!((second.attempt, &second.task), (2, &job));
     assert!(failed.elapsed().as_millis() >= 290, "retried after only {:?}", failed.elapsed());
-    // The first attempt cannot commit, even though the same worker holds the task again.
+    // The first attempt cannot commit, even though the same worker holds the job again.
     let error = w.complete(&first, Bytes::new()).await.expect_err("stale assignment");
     assert_eq!(error.name(), "CLAIM_LOST");
     w.fail(&second, Failure::fatal("never")).await.expect("fail the task");
-    let result = queue.result(&task).await.expect("get the dead letter");
+    let result = queue.result(&job).await.expect("get the dead letter");
     assert_eq!((result.attempt, result.result), (2, Err("never".to_owned())));
 }
 
 #[tokio::test]
-async fn overdue_task_is_revoked_and_retried() {
+async fn overdue_job_is_revoked_and_retried() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -143,7 +143,7 @@ async fn overdue_task_is_revoked_and_retried() {
         .start_to_close(Duration::from_millis(400))
         .initial_backoff(Duration::ZERO)
         .max_attempts(2);
-    let task = queue.submit_with(body("p"), options).await.expect("submit");
+    let job = queue.submit_with(body("p"), options).await.expect("submit");
     let first = next_assignment(&w).await;
     let (token, cause, reason) = revoked(&w).await;
     assert_eq!((token, cause), (first.token, Cause::Deadline));
@@ -157,13 +157,13 @@ async fn overdue_task_is_revoked_and_retried() {
         (cause, reason.as_str()),
         (Cause::Deadline, "not done within 400 ms during attempt 2")
     );
-    let result = queue.result(&task).await.expect("get the dead letter");
+    let result = queue.result(&job).await.expect("get the dead letter");
     assert_eq!((result.attempt, result.worker.as_str()), (2, "w"));
     assert_eq!(result.result, Err("not done within 400 ms during attempt 2".to_owned()));
 }
 
 #[tokio::test]
-async fn released_task_goes_to_another_worker() {
+async fn released_job_goes_to_another_worker() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -197,10 +197,10 @@ async fn worker_detects_reassignment_during_a_disconnect() {
     let queue = TaskQueue::new(client.clone(), &root);
     let options =
         plain().start_to_close(Duration::from_millis(300)).initial_backoff(Duration::ZERO);
-    let task = queue.submit_with(body("p"), options).await.expect("submit");
+    let job = queue.submit_with(body("p"), options).await.expect("submit");
     let first = next_assignment(&w).await;
     proxy.close();
-    let path = format!("{root}/assign/w/{task}");
+    let path = format!("{root}/assign/w/{job}");
     while client
         .exists(&path)
         .await
@@ -224,7 +224,7 @@ async fn progress_resets_the_heartbeat_deadline() {
     let w = start_worker(&client, &root, "w", 1).await;
     let queue = TaskQueue::new(client.clone(), &root);
     let options = plain().heartbeat(Duration::from_millis(1_500)).max_attempts(1);
-    let task = queue.submit_with(body("p"), options).await.expect("submit");
+    let job = queue.submit_with(body("p"), options).await.expect("submit");
     let only = next_assignment(&w).await;
     let start = tokio::time::Instant::now();
     // Keep working for longer than the heartbeat timeout.
@@ -237,7 +237,7 @@ async fn progress_resets_the_heartbeat_deadline() {
     assert_eq!(cause, Cause::Deadline);
     assert_eq!(reason, "no sign of progress for 1500 ms during attempt 1");
     assert_eq!(w.progress(&only, b"").await.expect_err("task was lost").name(), "CLAIM_LOST");
-    assert!(queue.result(&task).await.expect("get the dead letter").result.is_err());
+    assert!(queue.result(&job).await.expect("get the dead letter").result.is_err());
     let parent = format!("{root}/progress");
     assert!(
         crate::fixture::children(&client, &parent).await.is_empty(),
@@ -255,8 +255,8 @@ async fn missed_start_deadline_creates_a_dead_letter() {
     let before = queue.submit_with(body("p"), options.clone()).await.expect("submit");
     let _leader = start_master(&client, &root, "m").await;
     let after = queue.submit_with(body("p"), options).await.expect("submit");
-    for task in [before, after] {
-        let result = queue.result(&task).await.expect("get the dead letter");
+    for job in [before, after] {
+        let result = queue.result(&job).await.expect("get the dead letter");
         assert_eq!(result.result, Err("no worker took it within 200 ms".to_owned()));
         assert_eq!((result.attempt, result.worker.as_str()), (1, ""));
     }

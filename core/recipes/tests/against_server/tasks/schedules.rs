@@ -1,4 +1,4 @@
-//! Tests that a schedule submits exactly one task for each due time, even when masters fail.
+//! Tests that a schedule submits exactly one job for each due time, even when masters fail.
 
 mod declared;
 
@@ -14,7 +14,7 @@ use crate::fixture::{
     start_worker, wait_until_elected,
 };
 
-/// Waits until at least `count` tasks are waiting.
+/// Waits until at least `count` jobs are waiting.
 async fn waiting(client: &Client, root: &str, count: usize) {
     let parent = format!("{root}/tasks");
     loop {
@@ -27,13 +27,13 @@ async fn waiting(client: &Client, root: &str, count: usize) {
     }
 }
 
-/// Returns the due times of a schedule's waiting tasks, in task order.
+/// Returns the due times of a schedule's waiting jobs, in job order.
 async fn due_times(client: &Client, root: &str, name: &str) -> Vec<i64> {
     let parent = format!("{root}/tasks");
     let prefix = format!("{name}@");
     let mut times = Vec::new();
-    for task in children(client, &parent).await {
-        let (data, _) = client.get(&format!("{parent}/{task}")).await.expect("find the task");
+    for job in children(client, &parent).await {
+        let (data, _) = client.get(&format!("{parent}/{job}")).await.expect("find the task");
         let line = data.split(|byte| *byte == b'\n').next().expect("header line");
         let head: serde_json::Value = serde_json::from_slice(line).expect("valid record");
         let id = head["id"].as_str().expect("submission ID");
@@ -76,7 +76,7 @@ async fn failover_neither_skips_nor_repeats_due_times() {
 }
 
 #[tokio::test]
-async fn lost_replies_do_not_duplicate_scheduled_tasks() {
+async fn lost_replies_do_not_duplicate_scheduled_jobs() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -107,7 +107,7 @@ async fn wait_for_writes(client: &Client, path: &str, count: i32) {
 }
 
 #[tokio::test]
-async fn runs_are_skipped_while_the_previous_task_is_unfinished() {
+async fn runs_are_skipped_while_the_previous_job_is_unfinished() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -119,7 +119,7 @@ async fn runs_are_skipped_while_the_previous_task_is_unfinished() {
     let submitted = due_times(&client, &root, "a@b").await;
     assert_eq!(submitted.len(), 1);
 
-    // A new master finds the task, although a worker holds it by now.
+    // A new master finds the job, although a worker holds it by now.
     let queue = TaskQueue::new(client.clone(), &root);
     let claim = queue.claim("w").await.expect("claim the task");
     first.stop().await.expect("stop");
@@ -153,7 +153,7 @@ async fn missed_due_times_follow_the_policy() {
         let root = fixture.root(missed);
         let schedules = Schedules::new(client.clone(), &root);
         // Add a second schedule that is due frequently. This creates the queue's parent znodes. The
-        // schedule's tasks also show us when the master has started to submit tasks.
+        // schedule's jobs also show us when the master has started to submit jobs.
         schedules.add(&often("often")).await.expect("add the schedule");
         let record = format!(
             "{{\"every_ms\":{HOUR_MS},\"missed\":{missed:?},\"task\":{{\"attempt\":1}},\
@@ -222,7 +222,7 @@ async fn schedule_can_be_added_replaced_and_removed() {
 }
 
 #[tokio::test]
-async fn schedule_skips_its_due_times_while_a_task_has_its_key() {
+async fn schedule_skips_its_due_times_while_a_job_has_its_key() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -245,7 +245,7 @@ async fn schedule_skips_its_due_times_while_a_task_has_its_key() {
     wait_for_writes(&client, &path, 3).await;
     assert_eq!(due_times(&client, &root, "import").await.len(), 1);
     let scheduled = queue.submit_with("p".into(), keyed).await.expect("submit");
-    assert_eq!(queue.claim("w").await.expect("claim").task, scheduled);
+    assert_eq!(queue.claim("w").await.expect("claim").job, scheduled);
     assert_eq!(queue.counts().await.expect("count the tasks").waiting, 0);
 }
 
@@ -261,7 +261,7 @@ async fn paused_schedule_runs_on_demand_and_resumes_without_catching_up() {
     waiting(&client, &root, 2).await;
     schedules.pause("often").await.expect("pause");
     let before = due_times(&client, &root, "often").await;
-    let task = schedules.run("often").await.expect("submit");
+    let job = schedules.run("often").await.expect("submit");
     tokio::time::sleep(Duration::from_millis(350)).await;
     assert_eq!(due_times(&client, &root, "often").await, before);
     let resumed = client.wall_ms();
@@ -269,13 +269,13 @@ async fn paused_schedule_runs_on_demand_and_resumes_without_catching_up() {
     waiting(&client, &root, before.len() + 4).await;
     let after = due_times(&client, &root, "often").await.split_off(before.len());
     assert!(is_complete(&after, 100) && after[0] >= resumed + 100, "{after:?}, {resumed}");
-    // The manually submitted task runs like any other.
+    // The manually submitted job runs like any other.
     let w = start_worker(&client, &root, "w", 64).await;
-    while next_assignment(&w).await.task != task {}
-    w.complete(&task, "done".into()).await.expect("commit the result");
+    while next_assignment(&w).await.task != job {}
+    w.complete(&job, "done".into()).await.expect("commit the result");
     let queue = TaskQueue::new(client, &root);
     assert_eq!(
-        queue.result(&task).await.expect("get the result").result.expect("complete the task"),
+        queue.result(&job).await.expect("get the result").result.expect("complete the task"),
         "done"
     );
 }
@@ -303,7 +303,7 @@ async fn invalid_schedule_error_names_the_field() {
         assert_eq!(error.name(), "INVALID_ARGUMENT", "{error}");
         assert!(error.message().contains(expected), "{error}");
     }
-    // The largest allowed payload fits into the multi that submits the task.
+    // The largest allowed payload fits into the multi that submits the job.
     schedules.add(&often("large").payload(vec![7; 500_000])).await.expect("add the schedule");
     let _leader = start_master(&client, &root, "m").await;
     waiting(&client, &root, 1).await;

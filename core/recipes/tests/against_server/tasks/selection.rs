@@ -5,11 +5,11 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Acl, ErrorCode, Outcome, Perms};
 use pinfold_recipes::internal::inspect::{JobReader, JobSelection, JobState};
-use pinfold_recipes::{PurgeOptions, TaskId, TaskOptions, TaskQueue};
+use pinfold_recipes::{JobId, PurgeOptions, TaskOptions, TaskQueue};
 
 use crate::fixture::{Fixture, MULTI, connect};
 
-async fn submit_delayed(queue: &TaskQueue, names: &[&str]) -> Vec<TaskId> {
+async fn submit_delayed(queue: &TaskQueue, names: &[&str]) -> Vec<JobId> {
     let options = TaskOptions::new().delay(Duration::from_secs(3_600));
     let batch = names.iter().map(|name| (Bytes::new(), options.clone().name(*name)));
     queue.submit_batch_with(batch.collect()).await.unwrap()
@@ -27,12 +27,12 @@ async fn selection_spans_pages_and_purge_can_be_restricted_to_ids() {
     names[0] = "f";
     names[4_198] = "f";
     names[4_199] = "f";
-    let tasks = submit_delayed(&queue, &names).await;
-    let [first, second, last] = [0, 4_198, 4_199].map(|index| tasks[index].clone());
+    let jobs = submit_delayed(&queue, &names).await;
+    let [first, second, last] = [0, 4_198, 4_199].map(|index| jobs[index].clone());
     assert!(queue.run_now(&last).await.unwrap());
     let delayed = of_f(JobState::Delayed);
     assert_eq!(queue.select_jobs(&delayed).await.unwrap(), [first.clone(), second.clone()]);
-    let options = PurgeOptions::from(delayed).only([first, tasks[1].clone(), last.clone()]);
+    let options = PurgeOptions::from(delayed).only([first, jobs[1].clone(), last.clone()]);
     assert_eq!(queue.purge(&options).await.unwrap(), 1);
     assert_eq!(queue.select_jobs(&JobSelection::all().names(["f"])).await.unwrap(), [second, last]);
 }
@@ -43,13 +43,13 @@ async fn protected_job_does_not_hold_back_the_others() {
     let client = fixture.client().await;
     let root = fixture.root("queue");
     let queue = TaskQueue::new(client.clone(), &root);
-    let tasks = submit_delayed(&queue, &["f"; 3]).await;
-    for (task, perms) in tasks.iter().zip([Perms::ADMIN, Perms::READ]) {
+    let jobs = submit_delayed(&queue, &["f"; 3]).await;
+    for (job, perms) in jobs.iter().zip([Perms::ADMIN, Perms::READ]) {
         let acl = [Acl::new(perms, "world", "anyone")];
-        client.set_acl(&format!("{root}/tasks/{task}"), &acl, -1).await.unwrap();
+        client.set_acl(&format!("{root}/tasks/{job}"), &acl, -1).await.unwrap();
     }
     let readable = queue.select_jobs(&of_f(JobState::Delayed)).await.unwrap();
-    assert_eq!(readable, tasks[1..]);
+    assert_eq!(readable, jobs[1..]);
     let errors = [
         queue.run_now_many(&readable).await.unwrap_err(),
         queue.purge_jobs(of_f(JobState::Waiting)).await.unwrap_err(),
@@ -57,7 +57,7 @@ async fn protected_job_does_not_hold_back_the_others() {
     for error in errors {
         assert!(error.is(ErrorCode::NoAuth) && error.outcome() == Outcome::MaybeApplied, "{error}");
     }
-    assert_eq!(queue.select_jobs(&JobSelection::all()).await.unwrap(), tasks[1..2]);
+    assert_eq!(queue.select_jobs(&JobSelection::all()).await.unwrap(), jobs[1..2]);
 }
 
 #[tokio::test]
@@ -65,12 +65,12 @@ async fn lost_replies_do_not_change_the_counts() {
     let fixture = Fixture::start();
     let proxy = fixture.proxy();
     let queue = TaskQueue::new(connect(proxy.address()).await, &fixture.root("queue"));
-    let tasks = submit_delayed(&queue, &["f"; 20]).await;
+    let jobs = submit_delayed(&queue, &["f"; 20]).await;
     proxy.cut_after(MULTI);
-    assert_eq!(queue.run_now_many(&tasks).await.unwrap(), 20);
+    assert_eq!(queue.run_now_many(&jobs).await.unwrap(), 20);
     assert!(proxy.was_cut());
-    for task in &tasks {
-        queue.cancel(task, "").await.unwrap();
+    for job in &jobs {
+        queue.cancel(job, "").await.unwrap();
     }
     proxy.cut_after(MULTI);
     assert_eq!(queue.retry_jobs(&of_f(JobState::Cancelled)).await.unwrap(), 20);
@@ -84,18 +84,18 @@ async fn selection_misses_no_job_that_is_retried_meanwhile() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let mut tasks = submit_delayed(&queue, &["f"; 16]).await;
-    tasks.sort();
+    let mut jobs = submit_delayed(&queue, &["f"; 16]).await;
+    jobs.sort();
     let operator = TaskQueue::new(fixture.client().await, &root);
-    let moves = futures::future::join_all(tasks.iter().map(async |task| {
+    let moves = futures::future::join_all(jobs.iter().map(async |job| {
         for _ in 0..20 {
-            assert!(operator.cancel(task, "").await.unwrap());
-            assert!(operator.retry(task).await.unwrap());
+            assert!(operator.cancel(job, "").await.unwrap());
+            assert!(operator.retry(job).await.unwrap());
         }
     }));
     let listings = async {
         loop {
-            assert_eq!(queue.select_jobs(&JobSelection::all()).await.unwrap(), tasks);
+            assert_eq!(queue.select_jobs(&JobSelection::all()).await.unwrap(), jobs);
         }
     };
     tokio::select! { _ = moves => {}, () = listings => {} }

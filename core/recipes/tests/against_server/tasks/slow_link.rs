@@ -1,5 +1,5 @@
 //! Tests that large records on a slow link do not hold up a session's other requests, on which its
-//! running tasks depend.
+//! running jobs depend.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::future::{FutureExt, join_all};
 use pinfold_client::{Acl, Client, CreateMode, Options};
 use pinfold_recipes::{
-    Failure, MasterEvent, PurgeOptions, TaskId, TaskOptions, TaskQueue, Worker, WorkerOptions,
+    Failure, JobId, MasterEvent, PurgeOptions, TaskOptions, TaskQueue, Worker, WorkerOptions,
     to_json,
 };
 use pinfold_testkit::relay::Relay;
@@ -68,16 +68,16 @@ async fn assert_paced<T>(fixture: &Fixture, name: &str, reader: impl AsyncFnOnce
 }
 
 #[tokio::test]
-async fn readers_of_waiting_tasks_are_paced() {
+async fn readers_of_waiting_jobs_are_paced() {
     let fixture = Fixture::start();
     let root = &fixture.root("waiting");
     let queue = TaskQueue::new(fixture.client().await, root);
-    // The small tasks at both ends must not mislead a reader about the size of the others.
+    // The small jobs at both ends must not mislead a reader about the size of the others.
     let small = || vec![Bytes::new(); 40];
     let delayed = TaskOptions::new().delay(Duration::from_secs(3_600));
-    let tasks = [small(), vec![large(); RECORDS], small()].concat();
-    let tasks = tasks.into_iter().map(|payload| (payload, delayed.clone()));
-    queue.submit_batch_with(tasks.collect()).await.unwrap();
+    let jobs = [small(), vec![large(); RECORDS], small()].concat();
+    let jobs = jobs.into_iter().map(|payload| (payload, delayed.clone()));
+    queue.submit_batch_with(jobs.collect()).await.unwrap();
     let open = |client| TaskQueue::new(client, root);
     let purge = PurgeOptions::new().dry_run(true);
     tokio::join!(
@@ -89,7 +89,7 @@ async fn readers_of_waiting_tasks_are_paced() {
 }
 
 #[tokio::test]
-async fn readers_of_finished_tasks_are_paced() {
+async fn readers_of_finished_jobs_are_paced() {
     let fixture = Fixture::start();
     let root = &fixture.root("finished");
     let queue = TaskQueue::new(fixture.client().await, root);
@@ -98,16 +98,16 @@ async fn readers_of_finished_tasks_are_paced() {
         queue.claim("w").await.unwrap().complete(large()).await.unwrap();
     }
     let dead = queue.submit_many(vec![large(); RECORDS]).await.unwrap();
-    for task in &dead {
-        queue.cancel(task, "").await.unwrap();
+    for job in &dead {
+        queue.cancel(job, "").await.unwrap();
     }
-    let inputs = done.iter().enumerate().map(|(at, task)| (format!("/{at}"), task.clone()));
+    let inputs = done.iter().enumerate().map(|(at, job)| (format!("/{at}"), job.clone()));
     let gathering = to_json(&[(); RECORDS]).unwrap();
     queue.submit_with(gathering, TaskOptions::new().inputs(inputs)).await.unwrap();
     let open = |client| TaskQueue::new(client, root);
     let each_result = async |client| {
         let queue = open(client);
-        join_all(done.iter().map(|task| queue.result(task))).await
+        join_all(done.iter().map(|job| queue.result(job))).await
     };
     tokio::join!(
         assert_paced(&fixture, "results", async |client| open(client).results()),
@@ -135,9 +135,9 @@ async fn large_outcomes_are_written_one_after_another() {
     // An idle session forgets the window that it has measured on the fast link.
     advance_clock(Duration::from_millis(1_100)).await;
     slow_down(&relay);
-    let outcomes = running.iter().enumerate().map(async |(at, task)| match at % 2 {
-        0 => worker.complete(task, large()).await,
-        _ => worker.fail(task, Failure::fatal("failed")).await,
+    let outcomes = running.iter().enumerate().map(async |(at, job)| match at % 2 {
+        0 => worker.complete(job, large()).await,
+        _ => worker.fail(job, Failure::fatal("failed")).await,
     });
     let probe = async {
         let held = async || far.exists(&format!("{root}/assign/w")).await.unwrap().unwrap();
@@ -159,19 +159,19 @@ async fn large_offers_wait_until_earlier_ones_have_started() {
     let root = fixture.root("offers");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let tasks = queue.submit_many(vec![large(); 8]).await.unwrap();
+    let jobs = queue.submit_many(vec![large(); 8]).await.unwrap();
     let options = TaskOptions::new().name("small");
     let small = queue.submit_with(Bytes::new(), options).await.unwrap();
     let options = WorkerOptions::new("w", 16).with_functions(["", "small"]);
     let worker = Worker::start(&client, &root, options).await.unwrap();
     let master = start_master(&client, &root, "m").await;
-    let mut offered: Vec<TaskId> = Vec::new();
+    let mut offered: Vec<JobId> = Vec::new();
     while offered.last() != Some(&small) {
-        if let Some(MasterEvent::Assigned { task, .. }) = master.next().await {
-            offered.push(task);
+        if let Some(MasterEvent::Assigned { task: job, .. }) = master.next().await {
+            offered.push(job);
         }
     }
-    assert_eq!(offered, [&tasks[..4], &[small]].concat(), "four tasks exceed 1 MiB");
+    assert_eq!(offered, [&jobs[..4], &[small]].concat(), "four tasks exceed 1 MiB");
     for _ in 0..9 {
         next_assignment(&worker).await;
     }

@@ -1,11 +1,11 @@
-//! Tests of task status, and of waiting for a task that does not exist.
+//! Tests of job status, and of waiting for a job that does not exist.
 
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, Perms};
 use pinfold_recipes::{
-    Cause, Failure, TaskId, TaskOptions, TaskQueue, TaskState, TaskStatus, Worker, WorkerEvent,
+    Cause, Failure, JobId, JobStatus, Place, TaskOptions, TaskQueue, Worker, WorkerEvent,
     WorkerOptions,
 };
 
@@ -17,33 +17,33 @@ use crate::fixture::{
 const NO_NODE: i32 = -101;
 
 #[tokio::test]
-async fn status_reports_every_task_state() {
+async fn status_reports_every_job_state() {
     let fixture = Fixture::start();
     let root = fixture.root("status");
     let queue = TaskQueue::new(fixture.client().await, &root);
     let options = TaskOptions::new().max_attempts(2).initial_backoff(Duration::from_millis(10));
-    let task = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
+    let job = queue.submit_with(Bytes::from_static(b"p"), options).await.expect("submit");
     let status = async |state, attempt, worker: &str, setback: Option<(Cause, &str)>| {
-        let task = task.clone();
+        let job = job.clone();
         let worker = worker.to_owned();
         let setback = setback.map(|(cause, reason)| (cause, reason.to_owned()));
-        let found = queue.status(&task).await.expect("get the status").expect("find the task");
-        // `waits_for` depends on timing, because the task is briefly not due between two attempts.
+        let found = queue.status(&job).await.expect("get the status").expect("find the task");
+        // `waits_for` depends on timing, because the job is briefly not due between two attempts.
         let waits_for = found.waits_for.clone();
-        let expected = TaskStatus { task, state, attempt, worker, setback, waits_for };
+        let expected = JobStatus { job, state, attempt, worker, setback, waits_for };
         assert_eq!(found, expected);
     };
-    status(TaskState::Waiting, 1, "", None).await;
+    status(Place::Waiting, 1, "", None).await;
     let claim = queue.claim("w").await.expect("claim a task");
-    status(TaskState::Assigned, 1, "w", None).await;
+    status(Place::Assigned, 1, "w", None).await;
     claim.fail("no paper").await.expect("fail the attempt");
     let setback = Some((Cause::Failed, "no paper"));
-    status(TaskState::Waiting, 2, "", setback).await;
+    status(Place::Waiting, 2, "", setback).await;
     let claim = queue.claim("w").await.expect("claim the retry");
-    status(TaskState::Assigned, 2, "w", setback).await;
+    status(Place::Assigned, 2, "w", setback).await;
     claim.fail(Failure::fatal("no ink")).await.expect("fail the task");
-    status(TaskState::Dead, 2, "w", Some((Cause::Failed, "no ink"))).await;
-    let again = queue.replay(&task).await.expect("replay");
+    status(Place::Dead, 2, "w", Some((Cause::Failed, "no ink"))).await;
+    let again = queue.replay(&job).await.expect("replay");
     queue
         .claim("w")
         .await
@@ -52,59 +52,59 @@ async fn status_reports_every_task_state() {
         .await
         .expect("commit the result");
     let done = queue.status(&again).await.expect("get the status").expect("find the task");
-    assert_eq!((done.state, done.attempt, done.setback), (TaskState::Done, 1, None));
-    assert_eq!(queue.status(&task).await.expect("get the status"), None);
+    assert_eq!((done.state, done.attempt, done.setback), (Place::Done, 1, None));
+    assert_eq!(queue.status(&job).await.expect("get the status"), None);
 }
 
 #[tokio::test]
-async fn status_distinguishes_an_offer_from_a_running_task() {
+async fn status_distinguishes_an_offer_from_a_running_job() {
     let fixture = Fixture::start();
     let root = fixture.root("status");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 1).await;
-    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
-    let status = async || queue.status(&task).await.expect("get the status").expect("find it");
+    let job = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
+    let status = async || queue.status(&job).await.expect("get the status").expect("find it");
     // On a slow machine, the master can withdraw an offer before the test starts it.
     loop {
         let event = worker.host().next_offer().await.expect("the worker stopped");
         let WorkerEvent::Assigned(offer) = event else { continue };
         let offered = status().await;
         if worker.host().begin(&offer).await.is_ok() {
-            assert_eq!(offered.state, TaskState::Assigned);
+            assert_eq!(offered.state, Place::Assigned);
             assert!(offered.waits_for.contains("not started"), "{offered:?}");
             break;
         }
     }
     wait_for_start_record(&client, &root, "w").await;
     let running = status().await;
-    assert_eq!((running.state, running.waits_for.as_str()), (TaskState::Assigned, ""));
+    assert_eq!((running.state, running.waits_for.as_str()), (Place::Assigned, ""));
 }
 
 #[tokio::test]
-async fn waiting_for_a_missing_task_fails_with_no_node() {
+async fn waiting_for_a_missing_job_fails_with_no_node() {
     let fixture = Fixture::start();
     let root = fixture.root("status");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let never = TaskId::parse("t-0000000123").expect("valid task ID");
+    let never = JobId::parse("t-0000000123").expect("valid task ID");
     let error = queue.result(&never).await.expect_err("no such task");
     let path = format!("{root}/tasks/{never}");
     assert_eq!((error.code(), error.path()), (NO_NODE, Some(path.as_str())));
     let item = queue.progress(&never).next().await.expect("receive a reply");
     assert_eq!(item.expect_err("no such task").code(), NO_NODE);
 
-    // Forget a task while another call is waiting for its result.
-    let task = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
+    // Forget a job while another call is waiting for its result.
+    let job = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let claim = queue.claim("w").await.expect("claim a task");
-    assert_eq!(claim.task, task);
+    assert_eq!(claim.job, job);
     let waiting = tokio::spawn({
         let queue = queue.clone();
-        let task = task.clone();
-        async move { queue.result(&task).await }
+        let job = job.clone();
+        async move { queue.result(&job).await }
     });
     claim.complete(Bytes::from_static(b"r")).await.expect("commit the result");
-    queue.forget(&task).await.expect("forget");
+    queue.forget(&job).await.expect("forget");
     // The waiter may have read the result before it was deleted.
     match waiting.await.expect("join the task") {
         Ok(result) => assert_eq!(result.result, Ok(Bytes::from_static(b"r"))),
@@ -113,7 +113,7 @@ async fn waiting_for_a_missing_task_fails_with_no_node() {
 }
 
 #[tokio::test]
-async fn status_explains_why_a_task_is_waiting() {
+async fn status_explains_why_a_job_is_waiting() {
     let fixture = Fixture::start();
     let root = fixture.root("status");
     let client = fixture.client().await;
@@ -124,8 +124,8 @@ async fn status_explains_why_a_task_is_waiting() {
     let late = plain.clone().delay(Duration::from_secs(3_600));
     let late = queue.submit_with(Bytes::new(), late).await.expect("submit");
     let any = queue.submit_with(Bytes::new(), plain).await.expect("submit");
-    let waits_for = async |task: &TaskId| {
-        queue.status(task).await.expect("get the status").expect("find the task").waits_for
+    let waits_for = async |job: &JobId| {
+        queue.status(job).await.expect("get the status").expect("find the task").waits_for
     };
     assert_eq!(waits_for(&late).await, "the task is not due yet");
     assert_eq!(waits_for(&any).await, "no worker is registered");
@@ -161,7 +161,7 @@ async fn report_takes_an_unreadable_result_for_a_finished_input() {
     let queue = TaskQueue::new(client.clone(), &root);
     let input = queue.submit_with("".into(), TaskOptions::new()).await.unwrap();
     queue.claim("w").await.unwrap().complete("".into()).await.unwrap();
-    let after = |task: &TaskId| TaskOptions::new().after([task.as_str()]).needs(["gpu"]);
+    let after = |job: &JobId| TaskOptions::new().after([job.as_str()]).needs(["gpu"]);
     let dependent = queue.submit_with("".into(), after(&input)).await.unwrap();
     queue.submit_with("".into(), after(&dependent)).await.unwrap();
     let mut acl = Acl::open_unsafe();
@@ -189,12 +189,12 @@ async fn status_in_a_routed_fleet_does_not_read_every_registration() {
     let _master = start_master(&client, &root, "m").await;
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     let batch = vec![(Bytes::new(), TaskOptions::new().name("rare")); 2];
-    let tasks = queue.submit_batch_with(batch).await.unwrap();
+    let jobs = queue.submit_batch_with(batch).await.unwrap();
     next_assignment(&worker).await;
 
-    assert_eq!(queue.status(&tasks[0]).await.unwrap().unwrap().worker, "z");
-    assert_eq!(queue.status(&tasks[1]).await.unwrap().unwrap().waits_for, "");
+    assert_eq!(queue.status(&jobs[0]).await.unwrap().unwrap().worker, "z");
+    assert_eq!(queue.status(&jobs[1]).await.unwrap().unwrap().waits_for, "");
     let before = proxy.replied_bytes();
-    assert_eq!(queue.status(&tasks[1]).await.unwrap().unwrap().waits_for, "");
+    assert_eq!(queue.status(&jobs[1]).await.unwrap().unwrap().waits_for, "");
     assert!(proxy.replied_bytes() - before < names.concat().len());
 }

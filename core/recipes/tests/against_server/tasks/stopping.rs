@@ -10,8 +10,8 @@ use pinfold_client::{Client, ErrorCode, ErrorKind};
 use pinfold_recipes::internal::inspect::{JobSelection, JobState};
 use pinfold_recipes::internal::{AppHost, AppWorker, HostHandle};
 use pinfold_recipes::{
-    Assignment, Cause, FunctionLimit, KeyLimit, KeyUntil, Master, Overlap, PurgeOptions,
-    ScheduleDefinition, TaskId, TaskOptions, TaskQueue, TaskState, WorkerEvent,
+    Assignment, Cause, JobId, KeyLimit, KeyUntil, Master, Overlap, Place, PurgeOptions,
+    ScheduleDefinition, TaskLimit, TaskOptions, TaskQueue, WorkerEvent,
 };
 
 use crate::fixture::{
@@ -77,7 +77,7 @@ impl Stage {
         self.worker.worker().host()
     }
 
-    async fn submit(&self, options: TaskOptions) -> TaskId {
+    async fn submit(&self, options: TaskOptions) -> JobId {
         self.queue.submit_with(Bytes::new(), options).await.unwrap()
     }
 
@@ -89,9 +89,9 @@ impl Stage {
     }
 
     async fn run(&self, options: TaskOptions) -> Assignment {
-        let task = self.submit(options).await;
+        let job = self.submit(options).await;
         let running = self.next_start().await;
-        assert_eq!(running.task, task);
+        assert_eq!(running.task, job);
         running
     }
 
@@ -121,12 +121,12 @@ impl Stage {
         self.worker.worker().complete(&probe, Bytes::new()).await.unwrap();
     }
 
-    async fn state(&self, task: &TaskId) -> Option<TaskState> {
-        self.queue.status(task).await.unwrap().map(|status| status.state)
+    async fn state(&self, job: &JobId) -> Option<Place> {
+        self.queue.status(job).await.unwrap().map(|status| status.state)
     }
 
-    async fn wait_until_released(&self, task: &TaskId) {
-        let path = format!("{}/assign/w/{task}", self.root);
+    async fn wait_until_released(&self, job: &JobId) {
+        let path = format!("{}/assign/w/{job}", self.root);
         while let (Some(_), mut watch) = self.client.exists_watch(&path).await.unwrap() {
             watch.next().await;
         }
@@ -141,26 +141,26 @@ impl Stage {
 async fn callers_see_a_cancellation_before_the_handler_has_ended() {
     let stage = Stage::start().await;
     let running = stage.run(job().max_attempts(7)).await;
-    let task = &running.task;
+    let job = &running.task;
     let queue = &stage.queue;
     stage.host().progress(&running, b"half").await.unwrap();
-    assert!(queue.cancel(task, "obsolete").await.unwrap());
-    assert!(!queue.cancel(task, "again").await.unwrap());
+    assert!(queue.cancel(job, "obsolete").await.unwrap());
+    assert!(!queue.cancel(job, "again").await.unwrap());
     for queue in [queue.clone(), TaskQueue::new(stage.fixture.client().await, &stage.root)] {
-        let (finished, cause) = queue.result_with_cause(task).await.unwrap();
+        let (finished, cause) = queue.result_with_cause(job).await.unwrap();
         assert_eq!((finished.result, cause), (Err("obsolete".into()), Some(Cause::Cancelled)));
     }
-    assert_eq!(stage.state(task).await, Some(TaskState::Dead));
-    assert_eq!(queue.last_progress(task).await.unwrap(), None);
+    assert_eq!(stage.state(job).await, Some(Place::Dead));
+    assert_eq!(queue.last_progress(job).await.unwrap(), None);
     let selected = queue.select_jobs(&JobSelection::new([JobState::Cancelled])).await.unwrap();
-    assert_eq!(selected, std::slice::from_ref(task));
-    let pending = queue.dead_letter(task).await.unwrap().unwrap();
+    assert_eq!(selected, std::slice::from_ref(job));
+    let pending = queue.dead_letter(job).await.unwrap().unwrap();
     assert_eq!((pending.options.get_max_attempts(), stage.names("dead").await.len()), (Some(7), 0));
 
     // The handler has not noticed, and its result is discarded.
     let error = stage.worker.worker().complete(&running, Bytes::new()).await.unwrap_err();
     assert_eq!(error.kind(), ErrorKind::ClaimLost);
-    stage.wait_until_released(task).await;
+    stage.wait_until_released(job).await;
     let stored = queue.dead_letters(None, 2).await.unwrap();
     let summary: Vec<_> =
         stored.iter().map(|letter| (letter.cause, &letter.reason, &letter.options)).collect();
@@ -174,7 +174,7 @@ async fn retry_and_on_failure_wait_for_the_cancelled_handler() {
     assert!(stage.queue.retry(&running.task).await.unwrap());
     assert!(!stage.queue.retry(&running.task).await.unwrap());
     let status = stage.queue.status(&running.task).await.unwrap().unwrap();
-    assert_eq!(status.state, TaskState::Waiting);
+    assert_eq!(status.state, Place::Waiting);
     assert!(status.waits_for.ends_with("cancelled handler to return on worker w"), "{status:?}");
     stage.expect_no_start().await;
 
@@ -207,7 +207,7 @@ async fn cancel_and_retry_survive_a_lost_reply() {
     assert!(relay.was_cut());
     relay.cut_after(MULTI);
     assert!(queue.retry(&running.task).await.unwrap());
-    assert_eq!(stage.state(&running.task).await, Some(TaskState::Waiting));
+    assert_eq!(stage.state(&running.task).await, Some(Place::Waiting));
 }
 
 #[tokio::test]
@@ -258,7 +258,7 @@ async fn next_job_of_a_key_is_created_at_once_and_starts_after_the_handler() {
 async fn purged_job_disappears_at_once_and_keeps_its_limit() {
     let stage = Stage::start().await;
     let running = stage.run(limited(1).key("k").on_failure("alert")).await;
-    let assigned = PurgeOptions::new().states([TaskState::Assigned]);
+    let assigned = PurgeOptions::new().states([Place::Assigned]);
     assert_eq!(stage.queue.purge(&assigned).await.unwrap(), 1);
     assert_eq!(stage.queue.purge(&assigned).await.unwrap(), 0);
     stage.revocation(&running).await;
@@ -337,7 +337,7 @@ async fn last_attempt_outlasts_an_outage_only_if_nothing_can_start_in_its_place(
     assert!(may_continue(job().key("free").key_until(KeyUntil::Started)).await);
     assert!(!may_continue(keyed()).await);
     assert!(!may_continue(limited(1)).await);
-    stage.queue.limit_function("job", FunctionLimit::new().max_running(1)).await.unwrap();
+    stage.queue.limit_task("job", TaskLimit::new().max_running(1)).await.unwrap();
     assert!(!may_continue(job()).await);
 
     for (overlap, may_continue) in [(Overlap::Allow, true), (Overlap::Skip, false)] {

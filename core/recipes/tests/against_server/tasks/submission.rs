@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::join_all;
 use pinfold_client::{Acl, Client, Error, Options, Outcome, Perms};
-use pinfold_recipes::{Queue, TaskId, TaskOptions, TaskQueue, delete_tree};
+use pinfold_recipes::{JobId, Queue, TaskOptions, TaskQueue, delete_tree};
 use pinfold_server::embedded::Server;
 use tokio::time::Instant;
 
@@ -17,15 +17,15 @@ fn keyed(key: &str) -> TaskOptions {
     TaskOptions::new().key(key)
 }
 
-async fn submit(queue: &TaskQueue) -> Result<TaskId, Error> {
+async fn submit(queue: &TaskQueue) -> Result<JobId, Error> {
     queue.submit_with(Bytes::new(), TaskOptions::new()).await
 }
 
-/// Waits for the next task, completes it and returns its ID.
-async fn complete_next(queue: &TaskQueue) -> TaskId {
+/// Waits for the next job, completes it and returns its ID.
+async fn complete_next(queue: &TaskQueue) -> JobId {
     let claim = queue.claim("w").await.expect("claim a task");
     claim.complete(Bytes::new()).await.expect("commit the result");
-    claim.task.clone()
+    claim.job.clone()
 }
 
 #[tokio::test]
@@ -33,13 +33,13 @@ async fn concurrent_submissions_keep_their_order_in_a_new_queue() {
     let fixture = Fixture::start();
     let client = connect(&fixture.hosts).await;
     let queue = TaskQueue::new(client, &fixture.root("queue"));
-    let tasks = join_all((0..1_000).map(|_| submit(&queue))).await;
-    let tasks: Vec<TaskId> = tasks.into_iter().collect::<Result<_, _>>().expect("submit");
-    assert!(tasks.is_sorted(), "tasks are out of order, starting at {}", tasks[0]);
+    let jobs = join_all((0..1_000).map(|_| submit(&queue))).await;
+    let jobs: Vec<JobId> = jobs.into_iter().collect::<Result<_, _>>().expect("submit");
+    assert!(jobs.is_sorted(), "tasks are out of order, starting at {}", jobs[0]);
 }
 
 #[tokio::test]
-async fn task_is_found_after_its_queue_was_recreated() {
+async fn job_is_found_after_its_queue_was_recreated() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let proxy = fixture.proxy();
@@ -50,7 +50,7 @@ async fn task_is_found_after_its_queue_was_recreated() {
     delete_tree(&direct, &root).await.expect("delete the queue");
     let first = pinfold_recipes::submit(&direct, &root, "").await.expect("submit");
     proxy.cut_after(MULTI);
-    let expected = [first, submit(&queue).await.expect("submit")].map(|task| task.to_string());
+    let expected = [first, submit(&queue).await.expect("submit")].map(|job| job.to_string());
     assert_eq!(children(&direct, &format!("{root}/tasks")).await, expected);
     delete_tree(&direct, &root).await.expect("delete the queue");
     submit(&queue).await.expect("recreate the queue");
@@ -82,12 +82,12 @@ async fn one_key_for_different_payloads_is_rejected() {
         queue.submit_batch_with(batch(["a", "b"])).await.expect_err("one key for two tasks");
     assert!(error.message().contains("payloads 1 and 2"), "{error}");
     assert_eq!(queue.counts().await.expect("get the counts").waiting, 0);
-    let tasks = queue.submit_batch_with(batch(["a", "a"])).await.expect("submit one task twice");
-    assert_eq!(tasks[0], tasks[1]);
+    let jobs = queue.submit_batch_with(batch(["a", "a"])).await.expect("submit one task twice");
+    assert_eq!(jobs[0], jobs[1]);
 }
 
 #[tokio::test]
-async fn task_that_was_forgotten_before_the_reconnect_is_not_sent_again() {
+async fn job_that_was_forgotten_before_the_reconnect_is_not_sent_again() {
     let fixture = Fixture::start();
     for options in [TaskOptions::new(), keyed("k")] {
         let root = fixture.root("queue");
@@ -107,10 +107,10 @@ async fn task_that_was_forgotten_before_the_reconnect_is_not_sent_again() {
     }
 }
 
-/// Retries leave gaps in the task numbers, and retention deletes results all the time. Neither may
-/// keep a submitter from sending a task again that never reached the server.
+/// Retries leave gaps in the job numbers, and retention deletes results all the time. Neither may
+/// keep a submitter from sending a job again that never reached the server.
 #[tokio::test]
-async fn lost_request_is_sent_again_although_later_tasks_were_deleted() {
+async fn lost_request_is_sent_again_although_later_jobs_were_deleted() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let proxy = fixture.proxy();
@@ -131,14 +131,14 @@ async fn lost_request_is_sent_again_although_later_tasks_were_deleted() {
     };
     let lost = queue.submit_with(vec![0; 1_000].into(), TaskOptions::new());
     let (lost, later) = tokio::join!(lost, others);
-    let mut tasks = [lost.expect("submit"), later];
-    tasks.sort();
-    assert_eq!(tasks, [complete_next(&direct).await, complete_next(&direct).await]);
+    let mut jobs = [lost.expect("submit"), later];
+    jobs.sort();
+    assert_eq!(jobs, [complete_next(&direct).await, complete_next(&direct).await]);
     assert_eq!(direct.counts().await.expect("get the counts").waiting, 0);
 }
 
 #[tokio::test]
-async fn task_that_the_submitter_may_not_read_is_not_sent_again() {
+async fn job_that_the_submitter_may_not_read_is_not_sent_again() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let proxy = fixture.proxy();
@@ -170,8 +170,8 @@ async fn client_submits_although_its_default_acl_only_lets_it_read() {
     let default_acl = vec![Acl::new(Perms::READ, "world", "anyone")];
     let options = Options { default_acl, ..Options::new(proxy.address()) };
     let queue = TaskQueue::new(Client::connect(options).await.expect("connect"), &root);
-    let task = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
-    assert_eq!(queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit again"), task);
+    let job = queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit");
+    assert_eq!(queue.submit_with(Bytes::new(), keyed("k")).await.expect("submit again"), job);
     proxy.lose_requests();
     let cut = async {
         proxy.lost(1_000).await;
@@ -191,22 +191,22 @@ async fn batch_is_found_after_a_lost_reply_although_most_of_it_was_deleted() {
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     proxy.close_after(MULTI);
     let running = async {
-        let mut tasks = Vec::new();
+        let mut jobs = Vec::new();
         for _ in 0..3 {
-            tasks.push(complete_next(&direct).await);
+            jobs.push(complete_next(&direct).await);
         }
-        for task in [&tasks[0], &tasks[2]] {
-            assert!(direct.forget(task).await.expect("forget"));
+        for job in [&jobs[0], &jobs[2]] {
+            assert!(direct.forget(job).await.expect("forget"));
         }
         proxy.open();
-        tasks
+        jobs
     };
-    let (submitted, tasks) = tokio::join!(queue.submit_many(vec![Bytes::new(); 3]), running);
-    assert_eq!(submitted.expect("submit"), tasks);
+    let (submitted, jobs) = tokio::join!(queue.submit_many(vec![Bytes::new(); 3]), running);
+    assert_eq!(submitted.expect("submit"), jobs);
 }
 
 #[tokio::test]
-async fn task_is_found_in_a_new_session() {
+async fn job_is_found_in_a_new_session() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let proxy = fixture.proxy();
@@ -219,7 +219,7 @@ async fn task_is_found_in_a_new_session() {
         proxy.open();
     };
     let (second, ()) = tokio::join!(submit(&queue), outage);
-    let expected = [first, second.expect("find the task")].map(|task| task.to_string());
+    let expected = [first, second.expect("find the task")].map(|job| job.to_string());
     assert_eq!(children(&fixture.client().await, &format!("{root}/tasks")).await, expected);
 }
 
@@ -256,12 +256,12 @@ async fn partly_applied_batches_report_maybe_applied() {
         let stats = format!("{quota}/zookeeper_stats");
         pinfold_recipes::ensure_path(&client, &stats).await.expect("create the path");
     }
-    let tasks = TaskQueue::new(client.clone(), "/tasks");
+    let jobs = TaskQueue::new(client.clone(), "/tasks");
     let items = Queue::new(client, "/items");
     let batch = || vec![Bytes::new(); 200];
     // The first calls fill the quota, and the second calls can add nothing.
     for outcome in [Outcome::MaybeApplied, Outcome::NotApplied] {
-        let errors = [tasks.submit_many(batch()).await.err(), items.put_many(batch()).await.err()];
+        let errors = [jobs.submit_many(batch()).await.err(), items.put_many(batch()).await.err()];
         for error in errors.map(|error| error.expect("the batch exceeds the quota")) {
             assert_eq!((error.name(), error.outcome()), ("QUOTA_EXCEEDED", outcome), "{error}");
         }
@@ -275,32 +275,32 @@ async fn only_the_default_backoff_limit_yields_to_a_longer_initial_backoff() {
     let slow = TaskOptions::new().initial_backoff(Duration::from_secs(300));
     let limited = slow.clone().max_backoff(Duration::from_millis(10));
     for (options, limit) in [(slow, 300_000), (limited, 10), (TaskOptions::new(), 60_000)] {
-        let task = queue.submit_with(Bytes::new(), options).await.expect("submit");
-        // A dead letter shows the options that were stored with the task.
-        queue.cancel(&task, "").await.expect("cancel");
-        let letter = queue.dead_letter(&task).await.expect("read").expect("a dead letter");
+        let job = queue.submit_with(Bytes::new(), options).await.expect("submit");
+        // A dead letter shows the options that were stored with the job.
+        queue.cancel(&job, "").await.expect("cancel");
+        let letter = queue.dead_letter(&job).await.expect("read").expect("a dead letter");
         assert_eq!(letter.options.get_max_backoff().as_millis(), limit);
     }
 }
 
 #[tokio::test]
-async fn ids_do_not_repeat_after_the_tasks_znode_is_deleted() {
+async fn ids_do_not_repeat_after_the_jobs_znode_is_deleted() {
     let fixture = Fixture::start();
     let client = connect(&fixture.hosts).await;
     let root = fixture.root("queue");
     let [first, second] = [(); 2].map(|()| TaskQueue::new(client.clone(), &root));
-    let mut tasks = Vec::new();
+    let mut jobs = Vec::new();
     for _ in 0..3 {
         // From the second round on, `second` last saw a `tasks` znode that `first` has replaced.
         let cancelled = submit(&first).await.expect("submit");
         let other = submit(&second).await.expect("submit");
         assert!(first.cancel(&cancelled, "unwanted").await.expect("cancel"));
         let replayed = second.replay(&cancelled).await.expect("replay");
-        tasks.extend([cancelled, other, replayed]);
-        let parents = if tasks.len() > 3 { &["tasks"][..] } else { &["results", "dead", "tasks"] };
+        jobs.extend([cancelled, other, replayed]);
+        let parents = if jobs.len() > 3 { &["tasks"][..] } else { &["results", "dead", "tasks"] };
         for parent in parents {
             delete_tree(&client, &format!("{root}/{parent}")).await.expect("delete the records");
         }
     }
-    assert!(tasks.is_sorted_by(|a, b| a < b), "{tasks:?}");
+    assert!(jobs.is_sorted_by(|a, b| a < b), "{jobs:?}");
 }

@@ -1,4 +1,4 @@
-//! Tests of a task whose key passes to a later one.
+//! Tests of a job whose key passes to a later one.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ fn debounced() -> TaskOptions {
 }
 
 #[tokio::test]
-async fn replacement_waits_for_the_running_task_which_never_starts_again() {
+async fn replacement_waits_for_the_running_job_which_never_starts_again() {
     let fixture = Fixture::start();
     let (root, client) = (fixture.root("queue"), fixture.client().await);
     let queue = TaskQueue::new(client.clone(), &root);
@@ -43,7 +43,7 @@ async fn replacement_waits_for_the_running_task_which_never_starts_again() {
 }
 
 #[tokio::test]
-async fn replacement_is_claimed_only_after_the_running_task_has_ended() {
+async fn replacement_is_claimed_only_after_the_running_job_has_ended() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
@@ -54,15 +54,15 @@ async fn replacement_is_claimed_only_after_the_running_task_has_ended() {
     let new = queue.submit_with("new".into(), debounced()).await.expect("submit");
     let other = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let overtaking = rival.claim("second").await.expect("claim");
-    assert_eq!(overtaking.task, other);
+    assert_eq!(overtaking.job, other);
 
     let (next, completed) = tokio::join!(rival.claim("second"), running.complete(Bytes::new()));
     completed.expect("complete");
-    assert_eq!(next.expect("claim").task, new);
+    assert_eq!(next.expect("claim").job, new);
 }
 
 #[tokio::test]
-async fn retry_cancels_a_replaced_task_whose_successor_was_deleted() {
+async fn retry_cancels_a_replaced_job_whose_successor_was_deleted() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
     let old = queue.submit_with("old".into(), debounced()).await.expect("submit");
@@ -73,13 +73,13 @@ async fn retry_cancels_a_replaced_task_whose_successor_was_deleted() {
 
     assert!(queue.retry(&old).await.expect("retry"));
     let other = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
-    assert_eq!(queue.claim("w").await.expect("claim").task, other);
+    assert_eq!(queue.claim("w").await.expect("claim").job, other);
     let (_, cause) = queue.result_with_cause(&old).await.expect("wait for the result");
     assert_eq!(cause, Some(Cause::Cancelled));
 }
 
 #[tokio::test]
-async fn failed_task_holds_its_key_as_long_as_a_result_and_is_then_superseded() {
+async fn failed_job_holds_its_key_as_long_as_a_result_and_is_then_superseded() {
     let server = Server::start().expect("start a server");
     let queue = TaskQueue::new(connect(&server.address()).await, "/queue");
     let options = TaskOptions::new().key("sync").keep_result(HOUR);

@@ -1,4 +1,4 @@
-//! Tests of tasks that depend on other tasks.
+//! Tests of jobs that depend on other jobs.
 
 mod failures;
 mod on_failure;
@@ -13,13 +13,13 @@ use bytes::Bytes;
 use pinfold_client::{Client, ErrorKind};
 use pinfold_recipes::internal::HandlerOutcome;
 use pinfold_recipes::{
-    Assignment, MAX_INPUTS, MAX_PAYLOAD, Master, MasterOptions, TaskId, TaskOptions, TaskQueue,
-    TaskState, Worker, WorkerOptions, from_json,
+    Assignment, JobId, MAX_INPUTS, MAX_PAYLOAD, Master, MasterOptions, Place, TaskOptions,
+    TaskQueue, Worker, WorkerOptions, from_json,
 };
 
 use crate::fixture::{Fixture, next_assignment, wait_until_elected};
 
-/// A queue with a master and a worker whose tasks the test runs by hand.
+/// A queue with a master and a worker whose jobs the test runs by hand.
 struct Flow {
     fixture: Fixture,
     client: Client,
@@ -56,47 +56,47 @@ impl Flow {
         self.master = Some(master);
     }
 
-    async fn submit(&self, options: TaskOptions) -> TaskId {
+    async fn submit(&self, options: TaskOptions) -> JobId {
         self.queue.submit_with("0".into(), options).await.expect("submit")
     }
 
-    /// Submits a task whose payload is the list of the results of `inputs`.
-    async fn gather(&self, inputs: &[TaskId], options: TaskOptions) -> TaskId {
+    /// Submits a job whose payload is the list of the results of `inputs`.
+    async fn gather(&self, inputs: &[JobId], options: TaskOptions) -> JobId {
         let (payload, options) = gathering(inputs, options);
         self.queue.submit_with(payload, options).await.expect("submit")
     }
 
-    /// Receives the next task, which must be `task`.
-    async fn expect(&self, task: &TaskId) -> Assignment {
+    /// Receives the next job, which must be `job`.
+    async fn expect(&self, job: &JobId) -> Assignment {
         let next = next_assignment(&self.worker).await;
-        assert_eq!(next.task, *task);
+        assert_eq!(next.task, *job);
         next
     }
 
-    /// Completes `task`, which must be the next one, and returns its payload.
-    async fn complete(&self, task: &TaskId, result: impl Into<Bytes>) -> Bytes {
-        let next = self.expect(task).await;
+    /// Completes `job`, which must be the next one, and returns its payload.
+    async fn complete(&self, job: &JobId, result: impl Into<Bytes>) -> Bytes {
+        let next = self.expect(job).await;
         self.worker.complete(&next, result.into()).await.expect("commit the result");
         next.payload
     }
 
-    async fn forward(&self, held: Assignment, other: &TaskId) {
+    async fn forward(&self, held: Assignment, other: &JobId) {
         let outcome = HandlerOutcome::Forwarded(other.clone());
         self.worker.host().finish(&held, outcome).await.expect("return an output");
     }
 
-    async fn outcome(&self, task: &TaskId) -> Result<Bytes, String> {
-        self.queue.result(task).await.expect("wait for the task").result
+    async fn outcome(&self, job: &JobId) -> Result<Bytes, String> {
+        self.queue.result(job).await.expect("wait for the task").result
     }
 
-    async fn waits_for(&self, task: &TaskId) -> String {
-        let status = self.queue.status(task).await.expect("status").expect("the task exists");
-        assert_eq!(status.state, TaskState::Waiting);
+    async fn waits_for(&self, job: &JobId) -> String {
+        let status = self.queue.status(job).await.expect("status").expect("the task exists");
+        assert_eq!(status.state, Place::Waiting);
         status.waits_for
     }
 
-    async fn wait_until_deleted(&self, task: &TaskId) {
-        self.wait_until_missing(&format!("results/{task}")).await;
+    async fn wait_until_deleted(&self, job: &JobId) {
+        self.wait_until_missing(&format!("results/{job}")).await;
     }
 
     async fn wait_until_missing(&self, name: &str) {
@@ -107,7 +107,7 @@ impl Flow {
     }
 }
 
-fn gathering(inputs: &[TaskId], options: TaskOptions) -> (Bytes, TaskOptions) {
+fn gathering(inputs: &[JobId], options: TaskOptions) -> (Bytes, TaskOptions) {
     let pointers = (0..).map(|index| format!("/{index}"));
     let payload = format!("[{}]", vec!["null"; inputs.len()].join(","));
     (payload.into(), options.inputs(pointers.zip(inputs.iter().cloned())))
@@ -117,17 +117,17 @@ fn plain() -> TaskOptions {
     TaskOptions::new()
 }
 
-/// Returns the options of a task that no worker can run.
+/// Returns the options of a job that no worker can run.
 fn stuck() -> TaskOptions {
     plain().needs(["absent"])
 }
 
-fn id(number: usize) -> TaskId {
-    TaskId::parse(&format!("t-{number:010}")).expect("valid task ID")
+fn id(number: usize) -> JobId {
+    JobId::parse(&format!("t-{number:010}")).expect("valid task ID")
 }
 
 #[tokio::test]
-async fn task_waits_for_its_inputs_across_a_change_of_master() {
+async fn job_waits_for_its_inputs_across_a_change_of_master() {
     let mut flow = Flow::start(1).await;
     let first = flow.submit(plain()).await;
     let second = flow.submit(plain()).await;
@@ -150,13 +150,13 @@ async fn results_of_many_inputs_may_exceed_the_payload_limit() {
     let payloads = (0..600).map(|number| format!("\"{number:02000}\"").into()).collect();
     let parts = flow.queue.submit_many(payloads).await.unwrap();
     let total = flow.gather(&parts, plain()).await;
-    let handler = async |task: Assignment| match from_json::<Vec<String>>(&task.payload) {
+    let handler = async |job: Assignment| match from_json::<Vec<String>>(&job.payload) {
         Ok(parts) => {
-            assert!(task.payload.len() > MAX_PAYLOAD);
+            assert!(job.payload.len() > MAX_PAYLOAD);
             let is_ordered = parts.iter().map(|part| part.parse().unwrap_or(-1)).eq(0..600);
             Ok(is_ordered.to_string().into())
         }
-        Err(_) => Ok(task.payload),
+        Err(_) => Ok(job.payload),
     };
     tokio::select! {
         () = flow.worker.serve(handler) => panic!("the worker stopped"),
@@ -238,11 +238,11 @@ async fn claiming_workers_follow_a_workflow_without_a_master() {
     let held = flow.queue.claim("a").await.unwrap();
     let elsewhere = TaskQueue::new(flow.fixture.client().await, &flow.root);
     let claim = elsewhere.claim("b").await.unwrap();
-    assert_eq!((&held.task, &claim.task), (&input, &other));
+    assert_eq!((&held.job, &claim.job), (&input, &other));
     claim.complete(Bytes::new()).await.unwrap();
     held.complete("1".into()).await.unwrap();
     let claim = elsewhere.claim("b").await.unwrap();
-    assert_eq!((&claim.task, &claim.payload), (&dependent, &Bytes::from("[1]")));
+    assert_eq!((&claim.job, &claim.payload), (&dependent, &Bytes::from("[1]")));
     claim.fail(pinfold_recipes::Failure::fatal("broken")).await.unwrap();
     tokio::select! {
         claim = elsewhere.claim("b") => panic!("claimed {claim:?}"),
@@ -253,7 +253,7 @@ async fn claiming_workers_follow_a_workflow_without_a_master() {
 }
 
 #[tokio::test]
-async fn invalid_inputs_are_rejected_and_leave_no_task() {
+async fn invalid_inputs_are_rejected_and_leave_no_job() {
     let flow = Flow::start(1).await;
     let expired = flow.submit(plain()).await;
     let keyed = || plain().after([&expired]).key("k");
@@ -307,7 +307,7 @@ async fn small_dependent_does_not_overtake_a_large_one() {
     let large = flow.queue.submit_with(vec![b'0'; 100_000].into(), plain().after([&first]));
     let large = large.await.unwrap();
     let small = flow.submit(plain().after([&first])).await;
-    for task in [&first, &large, &small] {
-        flow.complete(task, "").await;
+    for job in [&first, &large, &small] {
+        flow.complete(job, "").await;
     }
 }

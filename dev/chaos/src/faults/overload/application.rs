@@ -9,7 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use bytes::{Buf, Bytes};
 use pinfold_client::{Error, ErrorCode};
 use pinfold_recipes::{
-    Assignment, Failure, Master, MasterOptions, TaskId, TaskOptions, TaskQueue, Worker,
+    Assignment, Failure, JobId, Master, MasterOptions, TaskOptions, TaskQueue, Worker,
     WorkerOptions,
 };
 use tokio::task::JoinSet;
@@ -137,7 +137,7 @@ impl Shared {
     }
 
     /// Submits a task of `bytes` bytes. Returns `None` if the servers are full.
-    async fn submit(&self, queue: &TaskQueue, bytes: usize) -> Result<Option<TaskId>, Error> {
+    async fn submit(&self, queue: &TaskQueue, bytes: usize) -> Result<Option<JobId>, Error> {
         let (mut payload, number) = (vec![0; bytes], self.ledger().add_task());
         payload[..8].copy_from_slice(&(number as u64).to_be_bytes());
         let submitted = queue.submit_with(payload.into(), TaskOptions::new()).await;

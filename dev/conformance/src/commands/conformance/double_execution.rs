@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use pinfold_client::{Client, Options};
-use pinfold_recipes::{TaskId, TaskQueue, TaskResult, submit};
+use pinfold_recipes::{JobId, JobResult, TaskQueue, submit};
 use rustix::fs::OFlags;
 use tokio::sync::mpsc::UnboundedReceiver;
 use tokio::time::{sleep, timeout};
@@ -157,7 +157,7 @@ impl Cluster {
         Ok(())
     }
 
-    async fn submit(&self, path: &Path) -> Result<TaskId> {
+    async fn submit(&self, path: &Path) -> Result<JobId> {
         let payload = path.to_string_lossy().into_owned();
         submit(&self.client, &self.root, payload).await.context("cannot submit a task")
     }
@@ -216,7 +216,7 @@ fn with_names<'a>(prefix: &str, programs: &[&'a Program]) -> Vec<(String, &'a Pr
 
 /// Checks that `result` holds the word count of `text`. `is_worker` must also return `true` for the
 /// worker that produced the result.
-fn check_result(result: &TaskResult, is_worker: impl Fn(&str) -> bool, text: &str) -> Result<()> {
+fn check_result(result: &JobResult, is_worker: impl Fn(&str) -> bool, text: &str) -> Result<()> {
     let words = text.split_whitespace().count();
     let counts = serde_json::json!({ "lines": 1, "words": words, "bytes": text.len() });
     // Compare parsed values, because the order of the fields differs between languages.

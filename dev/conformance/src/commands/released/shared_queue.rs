@@ -16,7 +16,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use pinfold_client::{Client, Options};
-use pinfold_recipes::{Overlap, ScheduleDefinition, Schedules, TaskId, TaskOptions, TaskQueue};
+use pinfold_recipes::{JobId, Overlap, ScheduleDefinition, Schedules, TaskOptions, TaskQueue};
 use pinfold_server::embedded::Server;
 use tokio::runtime::Runtime;
 use xtask::build::node;
@@ -119,7 +119,7 @@ struct SharedQueue {
     /// The masters by ID, which is the name of their version.
     masters: BTreeMap<String, QueueProcess>,
     workers: Vec<QueueProcess>,
-    submitted: Vec<(TaskId, Bytes)>,
+    submitted: Vec<(JobId, Bytes)>,
     /// Each master together with each worker that completed a task during its term.
     pairs: BTreeSet<(String, String)>,
 }
@@ -224,7 +224,7 @@ impl SharedQueue {
     }
 
     /// Submits a task that receives the result of a delayed one. Returns it and its own result.
-    async fn submit_linked(&self) -> Result<(TaskId, Bytes)> {
+    async fn submit_linked(&self) -> Result<(JobId, Bytes)> {
         let options = TaskOptions::new().max_attempts(10);
         let delayed = options.clone().delay(Duration::from_millis(300));
         let input = self.queue.submit_with("7".into(), delayed).await?;

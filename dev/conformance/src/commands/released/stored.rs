@@ -18,7 +18,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use pinfold_client::{Client, Options, SessionToken};
 use pinfold_recipes::{
-    Master, MasterOptions, TaskId, TaskQueue, Worker, WorkerEvent, WorkerOptions,
+    JobId, Master, MasterOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions,
 };
 use pinfold_testkit::ServerProcess;
 use pinfold_testkit::process::SUPER_DIGEST;
@@ -317,7 +317,7 @@ async fn run_script(
 /// Retries the failed job, and checks that every job of the workflows reaches its result.
 async fn finish_workflows(address: &str, flows: &Flows) -> Result<()> {
     let client = Client::connect(Options::new(address)).await?;
-    let failed = TaskId::parse(&flows.retry).context("invalid ID of the failed job")?;
+    let failed = JobId::parse(&flows.retry).context("invalid ID of the failed job")?;
     ensure!(TaskQueue::new(client.clone(), FLOWS).retry(&failed).await?, "{failed} has not failed");
     client.close().await?;
     let add = |call: Value| {
@@ -351,7 +351,7 @@ async fn run_waiting_tasks(
     let results = async {
         let queue = TaskQueue::new(client.clone(), root);
         for (name, wanted) in expected {
-            let task = TaskId::parse(name).with_context(|| format!("invalid task ID {name}"))?;
+            let task = JobId::parse(name).with_context(|| format!("invalid task ID {name}"))?;
             let result = queue.result(&task).await?.result;
             if result.as_deref() != Ok(wanted.to_string().as_bytes()) {
                 bail!("task {name} returned {result:?}, expected {wanted}");

@@ -10,7 +10,7 @@
 
 use std::collections::BTreeMap;
 
-use pinfold_recipes::FunctionLimit;
+use pinfold_recipes::TaskLimit;
 use pinfold_state::{Entry, StateMachine, TreeEvent, TreeEventKind};
 use serde_json::Value;
 
@@ -62,7 +62,7 @@ impl<T: Copy> Setting<T> {
 #[derive(Default)]
 pub(crate) struct FunctionChecks {
     pause: Option<Setting<()>>,
-    limit: Option<Setting<FunctionLimit>>,
+    limit: Option<Setting<TaskLimit>>,
     /// The zxid at which each task last entered the queue.
     entered: BTreeMap<String, i64>,
     /// The existing assignments, keyed by worker and task.
@@ -134,7 +134,7 @@ impl FunctionChecks {
         &mut self,
         (worker, task): (&str, &str),
         czxid: i64,
-        FunctionLimit { max_running, max_starts, .. }: FunctionLimit,
+        TaskLimit { max_running, max_starts, .. }: TaskLimit,
     ) -> Result<(), String> {
         let assignment = Assignment { czxid, is_counted: max_starts > 0, is_started: false };
         self.assignments.insert((worker.to_owned(), task.to_owned()), assignment);
@@ -149,7 +149,7 @@ impl FunctionChecks {
 
     fn on_starts(&mut self, worker: &str, record: &StartRecord, now_ms: i64) -> Result<(), String> {
         let Some(limit) = &self.limit else { return Ok(()) };
-        let FunctionLimit { max_starts, period_ms, .. } = limit.value;
+        let TaskLimit { max_starts, period_ms, .. } = limit.value;
         for ((holder, task), assignment) in &mut self.assignments {
             if holder == worker
                 && record.covers(task, assignment.czxid)

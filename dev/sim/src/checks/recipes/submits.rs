@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use pinfold_client::{Error, Outcome};
-use pinfold_recipes::{KeyUntil, TaskId};
+use pinfold_recipes::{JobId, KeyUntil};
 use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
 
 use crate::checks::payload::{Serial, last_u64};
@@ -91,7 +91,7 @@ impl SubmitChecks {
         for event in events {
             let Some(path) = event.path.strip_prefix(SUBMITS) else { continue };
             let Some((parent, name)) = path.rsplit_once('/') else { continue };
-            if TaskId::parse(name).is_none() {
+            if JobId::parse(name).is_none() {
                 continue;
             }
             if let (Some((Some(data), _)), "/tasks") = (read(state, &event.path), parent) {
@@ -148,7 +148,7 @@ impl SubmitChecks {
     pub(crate) fn check_submit(
         &mut self,
         call: Call,
-        outcome: Result<&TaskId, &Error>,
+        outcome: Result<&JobId, &Error>,
     ) -> Result<(), String> {
         let Call { serial, key, began_ms } = call;
         let stored = self.by_serial.get(&serial);
@@ -177,7 +177,7 @@ impl SubmitChecks {
     }
 
     /// Checks a report that `task` does not exist.
-    pub(crate) fn check_missing(&self, task: &TaskId) -> Result<(), String> {
+    pub(crate) fn check_missing(&self, task: &JobId) -> Result<(), String> {
         let is_deleted = self.tasks.get(task.as_str()).is_some_and(|it| it.deleted_ms.is_some());
         verify!(is_deleted, "{task} was reported as missing, but it exists")
     }

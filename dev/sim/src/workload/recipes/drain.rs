@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::future::try_join_all;
 use pinfold_client::Error;
 use pinfold_recipes::internal::HandlerOutcome;
-use pinfold_recipes::{Assignment, MasterOptions, TaskId, TaskOptions, TaskQueue};
+use pinfold_recipes::{Assignment, JobId, MasterOptions, TaskOptions, TaskQueue};
 use tokio::time::sleep;
 
 use super::hosts::{Application, WorkerHost};
@@ -91,7 +91,7 @@ async fn submit_burst(user: &mut User, random: &mut Random) -> Result<(), Error>
     });
     let tasks = queue.submit_batch_with(burst.collect()).await?;
 
-    let cancel = async |task: &TaskId, delay| {
+    let cancel = async |task: &JobId, delay| {
         sleep(delay).await;
         queue.cancel(task, "").await
     };

@@ -150,7 +150,7 @@ impl WorkerHost {
                 return Some(WorkerEvent::Assigned(task));
             }
             match host.next_handover().await? {
-                Handover::Tasks(tasks) => handed.extend(tasks),
+                Handover::Jobs(tasks) => handed.extend(tasks),
                 Handover::Event(event) => return Some(event),
                 Handover::Probe => host.confirm_responsive(),
             }

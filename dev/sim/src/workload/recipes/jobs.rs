@@ -13,7 +13,7 @@ mod worker;
 
 use std::time::Duration;
 
-use pinfold_recipes::{Master, MasterEvent, MasterOptions, TaskId, TaskQueue};
+use pinfold_recipes::{JobId, Master, MasterEvent, MasterOptions, TaskQueue};
 use tokio::time::sleep;
 
 use super::User;
@@ -119,12 +119,12 @@ impl User {
         self.recorder.with(|checks| read(&mut checks.recipes.jobs))
     }
 
-    fn pick_recent(&self, random: &mut Random) -> Option<TaskId> {
+    fn pick_recent(&self, random: &mut Random) -> Option<JobId> {
         pick(&self.with_jobs(|jobs| jobs.newest(RECENT)), random)
     }
 }
 
 /// Picks one of the first few `names`.
-fn pick(names: &[String], random: &mut Random) -> Option<TaskId> {
-    TaskId::parse(names.get(random.below(names.len().clamp(1, RECENT) as u64) as usize)?)
+fn pick(names: &[String], random: &mut Random) -> Option<JobId> {
+    JobId::parse(names.get(random.below(names.len().clamp(1, RECENT) as u64) as usize)?)
 }

@@ -132,7 +132,7 @@ impl ShardServer {
                 host.next_offer().await.map(Handover::Event)
             };
             let jobs = match next {
-                Some(Handover::Tasks(jobs)) => jobs,
+                Some(Handover::Jobs(jobs)) => jobs,
                 Some(Handover::Event(WorkerEvent::Assigned(job))) => vec![job],
                 Some(Handover::Event(WorkerEvent::Revoked { task, token, .. })) => {
                     revocations.remove(&(token, task));

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::{Acl, Error, Options};
 use pinfold_recipes::{
-    Assignment, KeyUntil, MasterOptions, TaskId, TaskOptions, TaskQueue, Worker, WorkerEvent,
+    Assignment, JobId, KeyUntil, MasterOptions, TaskOptions, TaskQueue, Worker, WorkerEvent,
     WorkerOptions,
 };
 use tokio::task::JoinSet;
@@ -112,7 +112,7 @@ impl User {
         queue: &TaskQueue,
         has_hot_key: bool,
         random: &mut Random,
-    ) -> Result<TaskId, Error> {
+    ) -> Result<JobId, Error> {
         let (mut calls, mut batch, first_key) = (Vec::new(), Vec::new(), random.below(KEYS));
         for index in 0..if has_hot_key { 1 } else { *random.pick(&[1, 1, 1, 2, 4]) } {
             self.serial += 1;
@@ -135,7 +135,7 @@ impl User {
     async fn use_task(
         &self,
         queue: &TaskQueue,
-        task: &TaskId,
+        task: &JobId,
         random: &mut Random,
     ) -> Result<(), Error> {
         match random.below(12) {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::Error;
 use pinfold_recipes::{
-    Assignment, Claim, Failure, Master, MasterOptions, TaskId, TaskOptions, TaskQueue, Worker,
+    Assignment, Claim, Failure, JobId, Master, MasterOptions, TaskOptions, TaskQueue, Worker,
     WorkerEvent, WorkerOptions,
 };
 use tokio::task::{JoinHandle, JoinSet};
@@ -41,7 +41,7 @@ fn abilities(user: &User) -> Vec<String> {
 }
 
 /// The ID of a submitted task, and a handle that completes when the task has finished.
-type Submitted = (TaskId, JoinHandle<()>);
+type Submitted = (JobId, JoinHandle<()>);
 
 fn options(random: &mut Random) -> TaskOptions {
     let mut options = TaskOptions::new().initial_backoff(Duration::from_millis(100));
@@ -202,7 +202,7 @@ impl User {
     }
 
     /// Waits for the outcome of a task and checks it, opening new sessions as needed.
-    async fn await_outcome(mut self, root: &str, task: TaskId, serial: Serial) {
+    async fn await_outcome(mut self, root: &str, task: JobId, serial: Serial) {
         let waiting = Waiting::begin(&self.recorder, "a task to finish");
         loop {
             let queue = TaskQueue::new(self.client.clone(), root);
@@ -256,11 +256,11 @@ impl User {
             3 => return drop(claim),
             _ => claim.complete(encode_result(serial, claim.token()).into()).await,
         };
-        self.check_commit(CLAIMS, &claim.task, claim.token(), result);
+        self.check_commit(CLAIMS, &claim.job, claim.token(), result);
     }
 
     /// Checks the result of an attempt to complete a task.
-    fn check_commit(&self, root: &str, task: &TaskId, token: i64, result: Result<(), Error>) {
+    fn check_commit(&self, root: &str, task: &JobId, token: i64, result: Result<(), Error>) {
         let name = format!("{root}/{task}");
         self.check(|checks| checks.recipes.tasks.commits.check_result(&name, token, result));
     }

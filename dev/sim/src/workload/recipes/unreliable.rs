@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::Error;
 use pinfold_recipes::internal::{HandlerOutcome, OFFER_TIMEOUT};
-use pinfold_recipes::{Assignment, Claim, Failure, MasterOptions, TaskId, TaskOptions, TaskQueue};
+use pinfold_recipes::{Assignment, Claim, Failure, JobId, MasterOptions, TaskOptions, TaskQueue};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -264,8 +264,8 @@ impl WorkerProcess {
         let attempt = (serial(&claim.payload), claim.token());
         self.set_fate(attempt, Some(Fate::Open));
         let handler = Handler::of_claim(self.user.host.id, self.script.capacity);
-        let running = RunningHandler::start(&self.user, (claim.token(), &claim.task), handler);
-        let run = (claim.token(), &claim.task, claim.attempt);
+        let running = RunningHandler::start(&self.user, (claim.token(), &claim.job), handler);
+        let run = (claim.token(), &claim.job, claim.attempt);
         let outcome = self.run_handler(&claim.payload, run, random).await;
         drop(running);
         let settled = match outcome {
@@ -280,7 +280,7 @@ impl WorkerProcess {
     async fn run_handler(
         &self,
         payload: &[u8],
-        (token, task, attempt): (i64, &TaskId, u32),
+        (token, task, attempt): (i64, &JobId, u32),
         random: &mut Random,
     ) -> Result<Bytes, Failure> {
         let (serial, id) = (serial(payload), (token, task.to_string()));

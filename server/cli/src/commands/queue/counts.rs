@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
-use pinfold_recipes::FunctionControl;
+use pinfold_recipes::TaskControl;
 use pinfold_recipes::internal::inspect::{JobReader, JobSelection, JobState};
 use serde_json::json;
 
@@ -30,7 +30,7 @@ pub(crate) struct Counts {
 #[derive(Default)]
 struct Row {
     states: BTreeMap<JobState, u64>,
-    control: FunctionControl,
+    control: TaskControl,
 }
 
 /// Prints a row for each task that has jobs, a pause or a limit, or that was asked for.
@@ -44,13 +44,13 @@ pub(crate) async fn run(Counts { root, names, json, session }: &Counts) -> Resul
         let selection = if names.is_empty() { all } else { all.names(names) };
         let mut rows: BTreeMap<_, _> =
             names.iter().map(|name| (current(name), Row::default())).collect();
-        for (name, states) in JobReader::open(&queue).await?.counts_by_function(&selection).await? {
+        for (name, states) in JobReader::open(&queue).await?.counts_by_task(&selection).await? {
             let row = rows.entry(current(&name)).or_default();
             for (state, n) in states {
                 *row.states.entry(state).or_default() += n;
             }
         }
-        let controls = BTreeMap::from_iter(queue.function_controls().await?);
+        let controls = BTreeMap::from_iter(queue.task_controls().await?);
         for (name, control) in &controls {
             // A former name has a row of its own only if its pause or its limit differs.
             let is_own = current(name) == *name || controls.get(&current(name)) != Some(control);

@@ -8,7 +8,7 @@ use std::slice;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt};
 use pinfold_recipes::internal::job_key;
-use pinfold_recipes::{SubmittedTask, TaskQueue};
+use pinfold_recipes::{SubmittedJob, TaskQueue};
 
 use super::selection::with_aliases;
 use crate::commands::Failure;
@@ -53,7 +53,7 @@ impl<'a> KeyCheck<'a> {
     }
 
     /// Fails if the key of one of `jobs` has returned a job of another task.
-    pub(super) async fn reject_other_tasks(&self, jobs: &[SubmittedTask]) -> Result<(), Failure> {
+    pub(super) async fn reject_other_tasks(&self, jobs: &[SubmittedJob]) -> Result<(), Failure> {
         let existing = jobs.iter().filter(|job| job.existed);
         let reads = existing.map(async |job| (job, self.queue.name_of(&job.id).await));
         let mut reads = stream::iter(reads).buffered(MAX_IN_FLIGHT);

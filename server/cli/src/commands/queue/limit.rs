@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgGroup, Args};
-use pinfold_recipes::{FunctionLimit, KeyLimit};
+use pinfold_recipes::{KeyLimit, TaskLimit};
 
 use super::selection::{warn_of_unknown_names, with_aliases};
 use super::{QueueSession, with_queue};
@@ -72,11 +72,11 @@ pub(crate) struct Limit {
 
 /// Sets or removes the limit of the given tasks.
 pub(crate) async fn run(arguments: &Limit) -> Result<u8, Failure> {
-    let limit = FunctionLimit::new()
+    let limit = TaskLimit::new()
         .max_running(arguments.max_running.unwrap_or(0))
         .max_starts(arguments.max_starts.unwrap_or(0), arguments.period.unwrap_or_default());
     with_queue(&arguments.session, &arguments.root, async |queue| {
-        queue.limit_functions(&with_aliases(&queue, &arguments.names).await?, limit).await?;
+        queue.limit_tasks(&with_aliases(&queue, &arguments.names).await?, limit).await?;
         if !arguments.remove {
             warn_of_unknown_names(&queue, &arguments.names).await;
         }

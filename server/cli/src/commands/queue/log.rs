@@ -1,6 +1,6 @@
 //! Forwards a job's standard error to pinfold's standard error while the job runs.
 
-use pinfold_recipes::TaskId;
+use pinfold_recipes::JobId;
 use pinfold_recipes::internal::json_suffix;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::task::spawn_blocking;
@@ -24,7 +24,7 @@ pub(super) struct Log {
 }
 
 impl Log {
-    pub(super) fn new(task: &TaskId) -> Log {
+    pub(super) fn new(task: &JobId) -> Log {
         Log { prefix: format!("{task}: ").into_bytes(), last: Vec::new() }
     }
 

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use clap::Args;
 use futures::stream::{self, StreamExt};
 use pinfold_client::{ErrorCode, Outcome};
-use pinfold_recipes::{Cause, DeadLetter, Latency, QueueMetrics, TaskId, TaskQueue};
+use pinfold_recipes::{Cause, DeadLetter, JobId, Latency, QueueMetrics, TaskQueue};
 
 use super::failure_details::{add_fields, task_name};
 use super::selection::{warn_of_unknown_names, with_aliases};
@@ -148,9 +148,9 @@ pub(crate) async fn set_paused(arguments: &PauseArgs, paused: bool) -> Result<u8
             _ if !arguments.names.is_empty() => {
                 for name in &with_aliases(&queue, &arguments.names).await? {
                     if paused {
-                        queue.pause_function(name).await?
+                        queue.pause_task(name).await?
                     } else {
-                        queue.resume_function(name).await?
+                        queue.resume_task(name).await?
                     }
                 }
                 warn_of_unknown_names(&queue, &arguments.names).await;
@@ -278,7 +278,7 @@ pub(crate) async fn cancel(arguments: &Cancel) -> Result<u8, Failure> {
 pub(crate) async fn dead(DeadArgs { causes, names, report }: &DeadArgs) -> Result<u8, Failure> {
     let work = async |queue: TaskQueue| {
         let names = if names.is_empty() { Vec::new() } else { with_aliases(&queue, names).await? };
-        for tasks in queue.dead_tasks(causes).await?.chunks(BATCH_SIZE) {
+        for tasks in queue.dead_jobs(causes).await?.chunks(BATCH_SIZE) {
             let mut letters = queue.dead_letters_of(tasks).await?;
             if !names.is_empty() {
                 letters.retain(|letter| names.iter().any(|name| name == task_name(letter)));
@@ -294,7 +294,7 @@ pub(crate) async fn dead(DeadArgs { causes, names, report }: &DeadArgs) -> Resul
 }
 
 fn line(letter: &DeadLetter, json: bool) -> String {
-    let DeadLetter { task, attempt, worker, reason, ended_ms, payload, .. } = letter;
+    let DeadLetter { job: task, attempt, worker, reason, ended_ms, payload, .. } = letter;
     let cause = letter.cause.as_str();
     if !json {
         let worker = escape::line(if worker.is_empty() { "-" } else { worker });
@@ -381,10 +381,10 @@ impl Selection {
     ///
     /// Without job IDs, this function lists the dead letters up front. Jobs that fail while the
     /// command is running are not included.
-    async fn tasks(&self, queue: &TaskQueue) -> Result<Vec<TaskId>, Failure> {
+    async fn tasks(&self, queue: &TaskQueue) -> Result<Vec<JobId>, Failure> {
         let _progress = Progress::timing("listing dead letters");
         if self.tasks.is_empty() {
-            Ok(queue.dead_tasks(&self.causes).await?)
+            Ok(queue.dead_jobs(&self.causes).await?)
         } else {
             parse_task_ids(&self.tasks)
         }
@@ -395,6 +395,6 @@ pub(super) fn parse_cause(name: &str) -> Result<Cause, String> {
     name.parse().map_err(|error: pinfold_client::Error| error.message().to_owned())
 }
 
-pub(super) fn parse_task_ids(tasks: &[String]) -> Result<Vec<TaskId>, Failure> {
+pub(super) fn parse_task_ids(tasks: &[String]) -> Result<Vec<JobId>, Failure> {
     tasks.iter().map(|task| parse_task_id(task)).collect()
 }

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use pinfold_recipes::internal::inspect::JobState;
-use pinfold_recipes::{PurgeOptions, TaskQueue, TaskState};
+use pinfold_recipes::{Place, PurgeOptions, TaskQueue};
 
 use super::selection::Filters;
 use super::{QueueSession, print, with_client};
@@ -12,7 +12,7 @@ use crate::output::Progress;
 /// A value of `--state`: a kind of record, or a part of one that an App distinguishes.
 #[derive(Clone, Copy, Debug)]
 enum State {
-    Task(TaskState),
+    Task(Place),
     Job(JobState),
 }
 
@@ -21,10 +21,10 @@ const STATES: [(&str, State); 10] = [
     ("due", State::Job(JobState::Waiting)),
     ("delayed", State::Job(JobState::Delayed)),
     ("blocked", State::Job(JobState::Blocked)),
-    ("assigned", State::Task(TaskState::Assigned)),
+    ("assigned", State::Task(Place::Assigned)),
     ("running", State::Job(JobState::Running)),
-    ("done", State::Task(TaskState::Done)),
-    ("dead", State::Task(TaskState::Dead)),
+    ("done", State::Task(Place::Done)),
+    ("dead", State::Task(Place::Dead)),
     ("failed", State::Job(JobState::Failed)),
     ("cancelled", State::Job(JobState::Cancelled)),
 ];

@@ -46,7 +46,7 @@ pub(crate) async fn run(arguments: &Retry) -> Result<u8, Failure> {
             tasks = queue.select_jobs(&selection).await?;
         } else {
             if !are_named {
-                tasks = queue.dead_tasks(&arguments.causes).await?;
+                tasks = queue.dead_jobs(&arguments.causes).await?;
             }
             if !arguments.filters.is_empty() {
                 let states = [JobState::Failed, JobState::Cancelled];

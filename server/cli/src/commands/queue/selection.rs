@@ -68,7 +68,7 @@ pub(super) async fn with_aliases(
 /// task can be paused or limited before it is deployed.
 pub(super) async fn warn_of_unknown_names(queue: &TaskQueue, names: &[String]) {
     // The command has taken effect, so a failure of this check must not fail it.
-    for name in JobReader::unknown_functions(queue, names).await.unwrap_or_default() {
+    for name in JobReader::unknown_tasks(queue, names).await.unwrap_or_default() {
         crate::print_error(format_args!(
             "warning: no worker has the task {name:?}; `pinfold queue counts` lists the tasks"
         ));

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use clap::Args;
 use pinfold_client::{Client, Error, ErrorKind, Outcome, SessionState};
 use pinfold_recipes::internal::wait_for_return_limit;
-use pinfold_recipes::{Claim, TaskId, TaskQueue, max_payload};
+use pinfold_recipes::{Claim, JobId, TaskQueue, max_payload};
 use pinfold_system::internal::{SIGNAL_COPY_WINDOW, StopRequests};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::unix::pipe;
@@ -120,7 +120,7 @@ pub(crate) async fn work(arguments: &Work) -> Result<u8, Failure> {
         };
         match claimed {
             Ok(claim) => {
-                let task = claim.task.clone();
+                let task = claim.job.clone();
                 let is_confirmed = attempt(arguments, claim, &client, &mut signal_count).await?;
                 if !is_confirmed && *signal_count.borrow() > 0 {
                     close(&client).await;
@@ -177,12 +177,12 @@ async fn attempt(
     signal_count: &mut watch::Receiver<usize>,
 ) -> Result<bool, Failure> {
     let variables = [
-        ("PINFOLD_TASK", claim.task.to_string()),
+        ("PINFOLD_TASK", claim.job.to_string()),
         ("PINFOLD_ATTEMPT", claim.attempt.to_string()),
         ("PINFOLD_TOKEN", claim.token().to_string()),
     ];
     let start = async {
-        let (pipes, streams) = Pipes::new(&claim.task)?;
+        let (pipes, streams) = Pipes::new(&claim.job)?;
         let program = Program::start(client, argv, *inheritance, &variables, Some(streams)).await?;
         Ok::<_, Failure>((pipes, program))
     };
@@ -237,7 +237,7 @@ async fn record(
         () = give_up => Err(second_signal_error()),
     };
     let Err(error) = recorded else { return true };
-    tracing::warn!(task = %claim.task, %error, "cannot settle the job; abandoning it");
+    tracing::warn!(task = %claim.job, %error, "cannot settle the job; abandoning it");
     if error.outcome() == Outcome::SessionOver || client.state() == SessionState::Expired {
         return false;
     }
@@ -280,14 +280,14 @@ async fn settle(
         Ok(ProgramEnd::TooMuchOutput) => {
             let reason = format!(
                 "the result of job {} has {} bytes or more, the limit is {limit}",
-                claim.task,
+                claim.job,
                 limit + 1
             );
-            tracing::warn!(task = %claim.task, reason, "stopped the program; failing the attempt");
+            tracing::warn!(task = %claim.job, reason, "stopped the program; failing the attempt");
             claim.fail(reason).await
         }
         Err(reason) => {
-            tracing::warn!(task = %claim.task, reason, "stopped the program; releasing the job");
+            tracing::warn!(task = %claim.job, reason, "stopped the program; releasing the job");
             claim.release().await
         }
     }
@@ -315,7 +315,7 @@ struct Pipes {
 
 impl Pipes {
     /// Creates the pipes and returns the worker's ends together with the program's ends.
-    fn new(task: &TaskId) -> Result<(Pipes, Streams), Failure> {
+    fn new(task: &JobId) -> Result<(Pipes, Streams), Failure> {
         let create = || {
             let (stdin, input) = io::pipe()?;
             let (output, stdout) = io::pipe()?;

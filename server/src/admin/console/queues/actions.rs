@@ -9,7 +9,7 @@ use hyper::StatusCode;
 use pinfold_client::{Client, Error};
 use pinfold_proto::{Acl, ErrorCode, Id};
 use pinfold_recipes::internal::inspect::Inspector;
-use pinfold_recipes::{FunctionLimit, Schedules, TaskId, TaskQueue, TaskState};
+use pinfold_recipes::{JobId, Place, Schedules, TaskLimit, TaskQueue};
 use pinfold_state::acl::SUPER_SCHEME;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -149,17 +149,17 @@ impl ActionRun<'_> {
             }
             CancelWorkflow { job } => return self.cancel_workflow(&parse_task_id(job)?).await,
             RunSchedule { name } => self.acl_for(|queue| Ok(queue.schedule_path(name))),
-            _ => self.acl_for(|queue| Ok(queue.parent_path(TaskState::Waiting))),
+            _ => self.acl_for(|queue| Ok(queue.parent_path(Place::Waiting))),
         };
         let client = self.open_session(source?).await?;
         let outcome = self.change_queue(&client).await;
         // If closing fails, the session expires.
         let _ = client.close().await;
         let new_task = outcome.map_err(|error| http_error(&error))?;
-        Ok(json!({ "new_task": new_task.as_ref().map(TaskId::as_str) }))
+        Ok(json!({ "new_task": new_task.as_ref().map(JobId::as_str) }))
     }
 
-    async fn change_queue(&self, client: &Client) -> Result<Option<TaskId>, Error> {
+    async fn change_queue(&self, client: &Client) -> Result<Option<JobId>, Error> {
         let queue = TaskQueue::new(client.clone(), &self.request.path);
         let schedules = Schedules::new(client.clone(), &self.request.path);
         let names_of = async |name| queue.aliases().await.map(|aliases| aliases.names_of([name]));
@@ -168,16 +168,16 @@ impl ActionRun<'_> {
             QueueAction::Resume => queue.resume().await?,
             QueueAction::PauseTask { name } => {
                 for name in names_of(name).await? {
-                    queue.pause_function(&name).await?;
+                    queue.pause_task(&name).await?;
                 }
             }
             QueueAction::ResumeTask { name } => {
                 for name in names_of(name).await? {
-                    queue.resume_function(&name).await?;
+                    queue.resume_task(&name).await?;
                 }
             }
             QueueAction::LimitTask { name, max_running, max_starts, period_ms } => {
-                let mut limit = FunctionLimit::new();
+                let mut limit = TaskLimit::new();
                 if let Some(max) = max_running {
                     limit = limit.max_running(*max);
                 }
@@ -185,7 +185,7 @@ impl ActionRun<'_> {
                     let period = Duration::from_millis(period_ms.unwrap_or(0));
                     limit = limit.max_starts(max_starts.unwrap_or(0), period);
                 }
-                queue.limit_functions(&names_of(name).await?, limit).await?;
+                queue.limit_tasks(&names_of(name).await?, limit).await?;
             }
             QueueAction::PauseWorker { name } => queue.pause_worker(name).await?,
             QueueAction::ResumeWorker { name } => queue.resume_worker(name).await?,
@@ -214,7 +214,7 @@ impl ActionRun<'_> {
         let choose = || {
             let queue = Inspector::open(&tree, &self.request.path)?;
             let own = acl_of(shared, &source(&queue)?)?;
-            let queue_wide = acl_of(shared, &queue.parent_path(TaskState::Waiting))?;
+            let queue_wide = acl_of(shared, &queue.parent_path(Place::Waiting))?;
             let is_granted = |entry: &Acl| entry.perms & !perms_of(&entry.id, &queue_wide) == 0;
             Ok(if own.iter().all(is_granted) { own } else { queue_wide })
         };

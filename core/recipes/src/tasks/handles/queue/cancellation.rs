@@ -1,8 +1,8 @@
-//! Task cancellation.
+//! Job cancellation.
 //!
-//! If a worker that knows [marks](crate::tasks::operations::marked) holds the task, the
+//! If a worker that knows [marks](crate::tasks::operations::marked) holds the job, the
 //! cancellation marks the assignment. Otherwise, a single multi deletes the waiting or assigned
-//! task and creates its dead letter, from which a worker reads the cause and the reason.
+//! job and creates its dead letter, from which a worker reads the cause and the reason.
 //!
 //! The mark and the dead letter store a unique cancellation ID. After a lost reply, the caller uses
 //! this ID to recognize its own write.
@@ -19,11 +19,11 @@ use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{NewDeadLetter, delete_progress, last_trace};
 use crate::tasks::operations::locate::{Location, locate};
-use crate::tasks::operations::marked::{MarkedTask, is_refusal, may_mark};
+use crate::tasks::operations::marked::{MarkedJob, is_refusal, may_mark};
 use crate::tasks::operations::settlement::{commit_settlement, is_conflict_at};
 use crate::tasks::operations::waiting::Waiters;
 use crate::tasks::record::mark::{Mark, Sequel};
-use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId, truncate_reason};
+use crate::tasks::record::{Cause, DeadHead, JobHead, JobId, truncate_reason};
 
 /// The log target for cancellations. Log filters, such as the default filter of the command line,
 /// select it by this name.
@@ -34,24 +34,24 @@ pub(crate) struct CancelCall<'a> {
     pub(crate) client: &'a Client,
     pub(crate) layout: &'a Layout,
     pub(crate) waiters: &'a Waiters,
-    pub(crate) task: &'a TaskId,
+    pub(crate) job: &'a JobId,
     pub(crate) reason: &'a str,
 }
 
-/// The outcome of one try to cancel a task.
+/// The outcome of one try to cancel a job.
 enum CancelOutcome {
-    /// This call has cancelled the task, possibly in an earlier try whose reply was lost.
+    /// This call has cancelled the job, possibly in an earlier try whose reply was lost.
     Cancelled,
-    /// The task has finished, does not exist or has been cancelled by another call.
+    /// The job has finished, does not exist or has been cancelled by another call.
     NothingToCancel,
-    /// A znode has changed since the task was located, so it must be located again.
+    /// A znode has changed since the job was located, so it must be located again.
     Conflict,
 }
 
 impl CancelCall<'_> {
-    /// Cancels the task.
+    /// Cancels the job.
     ///
-    /// Returns `true` if this call cancelled the task, and `false` if the task had already finished
+    /// Returns `true` if this call cancelled the job, and `false` if the job had already finished
     /// or does not exist.
     pub(crate) fn run(&self) -> BoxFuture<'_, Result<bool, Error>> {
         Box::pin(async move {
@@ -61,11 +61,11 @@ impl CancelCall<'_> {
                 match self.layout.keep_acl_fresh(self.client, self.attempt(&by)).await {
                     Ok(CancelOutcome::NothingToCancel) => return Ok(false),
                     Ok(CancelOutcome::Cancelled) => {
-                        let CancelCall { task, reason, layout, .. } = self;
+                        let CancelCall { job, reason, layout, .. } = self;
                         let root = layout.root();
                         tracing::warn!(
                             target: LOG_TARGET,
-                            %task,
+                            task = %job,
                             root,
                             reason,
                             "a cancelled task became a dead letter"
@@ -79,9 +79,9 @@ impl CancelCall<'_> {
         })
     }
 
-    /// Tries once to cancel the task, using the cancellation ID `by`.
+    /// Tries once to cancel the job, using the cancellation ID `by`.
     async fn attempt(&self, by: &str) -> Result<CancelOutcome, Error> {
-        match locate(self.client, self.layout, self.task).await? {
+        match locate(self.client, self.layout, self.job).await? {
             None | Some(Location::Done(..)) => Ok(CancelOutcome::NothingToCancel),
             Some(Location::Dead(data, _)) => {
                 // We may have created this dead letter ourselves, in an earlier attempt whose reply
@@ -90,21 +90,21 @@ impl CancelCall<'_> {
                 Ok(if is_own { CancelOutcome::Cancelled } else { CancelOutcome::NothingToCancel })
             }
             Some(Location::Waiting(data, stat)) => {
-                self.replace_with_letter(self.layout.task(self.task), "", &data, &stat, by).await
+                self.replace_with_letter(self.layout.job(self.job), "", &data, &stat, by).await
             }
             Some(Location::Assigned { worker, data, stat }) => {
-                // A mark is preferred, because the task then keeps its key and its limits until
+                // A mark is preferred, because the job then keeps its key and its limits until
                 // its handler has ended.
                 if let Some(outcome) = self.try_mark(&worker, &data, &stat, by).await? {
                     return Ok(outcome);
                 }
-                let path = self.layout.assignment(&worker, self.task);
+                let path = self.layout.assignment(&worker, self.job);
                 self.replace_with_letter(path, &worker, &data, &stat, by).await
             }
         }
     }
 
-    /// Cancels an assigned task with a mark. Returns `None` if the assignment cannot have one.
+    /// Cancels an assigned job with a mark. Returns `None` if the assignment cannot have one.
     async fn try_mark(
         &self,
         worker: &str,
@@ -112,13 +112,13 @@ impl CancelCall<'_> {
         stat: &Stat,
         by: &str,
     ) -> Result<Option<CancelOutcome>, Error> {
-        let Ok((head, payload)) = decode::<TaskHead>(data) else { return Ok(None) };
+        let Ok((head, payload)) = decode::<JobHead>(data) else { return Ok(None) };
         if let Some(mark) = head.mark() {
             // Our own mark counts whatever its sequel. Writing it again could undo a later retry.
             if mark.writer_id == by {
                 return Ok(Some(CancelOutcome::Cancelled));
             }
-            // A task that has been retried since its cancellation can be cancelled again.
+            // A job that has been retried since its cancellation can be cancelled again.
             if mark.sequel != Sequel::Retry {
                 return Ok(Some(CancelOutcome::NothingToCancel));
             }
@@ -135,7 +135,7 @@ impl CancelCall<'_> {
         }
     }
 
-    /// Replaces the task's znode at `path` with a dead letter. A waiting task has no `worker`.
+    /// Replaces the job's znode at `path` with a dead letter. A waiting job has no `worker`.
     async fn replace_with_letter(
         &self,
         path: String,
@@ -146,7 +146,7 @@ impl CancelCall<'_> {
     ) -> Result<CancelOutcome, Error> {
         let creator = self.layout.creator(self.client).await?;
         let ops = self.letter_ops(&creator, path, worker, data, stat, by);
-        match commit_settlement(self.client, self.layout, self.task, ops).await {
+        match commit_settlement(self.client, self.layout, self.job, ops).await {
             Ok(_) => Ok(CancelOutcome::Cancelled),
             Err(error) if is_conflict_at(&error, 0) => Ok(CancelOutcome::Conflict),
             // The parent znode of the dead letters was deleted manually. Recreate it and retry.
@@ -161,22 +161,22 @@ impl CancelCall<'_> {
     async fn write_mark(
         &self,
         worker: &str,
-        head: TaskHead,
+        head: JobHead,
         payload: Bytes,
         stat: &Stat,
         by: &str,
     ) -> Result<(), Error> {
-        let &CancelCall { client, layout, waiters, task, reason } = self;
-        let progress = head.scheduling.has_progress.then(|| delete_progress(layout, task));
+        let &CancelCall { client, layout, waiters, job, reason } = self;
+        let progress = head.scheduling.has_progress.then(|| delete_progress(layout, job));
         let mark = Mark::new(reason, by, now(client), Sequel::Letter);
-        let mut ops = MarkedTask::new(task, worker, head, payload, stat, mark).write_ops(layout);
+        let mut ops = MarkedJob::new(job, worker, head, payload, stat, mark).write_ops(layout);
         ops.extend(progress);
-        commit_settlement(client, layout, task, ops).await?;
-        waiters.on_marked(task);
+        commit_settlement(client, layout, job, ops).await?;
+        waiters.on_marked(job);
         Ok(())
     }
 
-    /// Returns the operations that delete the task's znode and then create its dead letter. The
+    /// Returns the operations that delete the job's znode and then create its dead letter. The
     /// caller tells their errors apart by these positions.
     fn letter_ops(
         &self,
@@ -190,10 +190,10 @@ impl CancelCall<'_> {
         let cause = Cause::Cancelled;
         let now_ms = now(self.client);
         let mut ops = vec![MultiOp::Delete { path, version: stat.version }];
-        match decode::<TaskHead>(data) {
+        match decode::<JobHead>(data) {
             Ok((head, payload)) => {
                 let letter = NewDeadLetter {
-                    task: self.task,
+                    job: self.job,
                     head: &head.clone().unmarked(),
                     payload: &payload,
                     worker,
@@ -206,7 +206,7 @@ impl CancelCall<'_> {
                 };
                 ops.extend(letter.ops(creator, self.layout));
             }
-            // The znode is not a task record, so the dead letter keeps its data unchanged.
+            // The znode is not a job record, so the dead letter keeps its data unchanged.
             Err(_) => {
                 let dead = DeadHead {
                     worker: worker.to_owned(),
@@ -216,7 +216,7 @@ impl CancelCall<'_> {
                     ended_ms: now_ms,
                     ..DeadHead::default()
                 };
-                let path = self.layout.dead_letter(self.task);
+                let path = self.layout.dead_letter(self.job);
                 ops.push(creator.persistent_op(path, encode(&dead, data)));
             }
         }

@@ -1,4 +1,4 @@
-//! The methods of [`TaskQueue`] that list, retry and delete the records of finished tasks.
+//! The methods of [`TaskQueue`] that list, retry and delete the records of finished jobs.
 
 use std::time::Duration;
 
@@ -12,118 +12,118 @@ use crate::tasks::handles::queue::purge::PurgeOptions;
 use crate::tasks::handles::queue::{QueueInner, TaskQueue};
 use crate::tasks::layout::RecordKind;
 use crate::tasks::layout::listing::Listing;
-use crate::tasks::model::task::TaskState;
+use crate::tasks::model::task::Place;
 use crate::tasks::operations::clock::read_server_time;
 use crate::tasks::operations::dead_letter::{DeadLetter, dead_letter, list_dead, read_letters};
 use crate::tasks::operations::replay::replay_many;
 use crate::tasks::operations::retention::RetentionSweep;
 use crate::tasks::operations::retention::periods::Periods;
 use crate::tasks::operations::retry::{RetryOutcome, retry_many};
-use crate::tasks::record::{Cause, TaskId};
+use crate::tasks::record::{Cause, JobId};
 
-/// The maximum number of tasks that are forgotten concurrently.
+/// The maximum number of jobs that are forgotten concurrently.
 const MAX_IN_FLIGHT: usize = 64;
 /// The number of dead letters that are listed in one request.
 const PAGE_LEN: u16 = 1_024;
 
 impl TaskQueue {
-    /// Returns up to `limit` dead letters in order of their task numbers, starting after the task
+    /// Returns up to `limit` dead letters in order of their job numbers, starting after the job
     /// `after`.
     ///
     /// The call retries after a disconnect. On Apache ZooKeeper, each call lists all dead letters.
-    /// To read many pages there, call [`TaskQueue::dead_tasks`] once and pass slices of its result
+    /// To read many pages there, call [`TaskQueue::dead_jobs`] once and pass slices of its result
     /// to [`TaskQueue::dead_letters_of`].
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn dead_letters(
         &self,
-        after: Option<&TaskId>,
+        after: Option<&JobId>,
         limit: usize,
     ) -> Result<Vec<DeadLetter>, Error> {
         let QueueInner { client, layout, .. } = &*self.inner();
-        let floor = after.map_or(0, |task| task.sequence().saturating_add(1));
+        let floor = after.map_or(0, |job| job.sequence().saturating_add(1));
         let mut listing = Listing::ascending(layout.dead(), PAGE_LEN).starting_at(floor);
         let mut letters = Vec::new();
         while letters.len() < limit
-            && let Some(tasks) = listing.next_ids(client).await?
+            && let Some(jobs) = listing.next_ids(client).await?
         {
             // A dead letter can be deleted after we list it but before we read it. Such a deletion
             // must not shorten the page, so we apply the limit after reading.
-            let read = read_letters(client, layout, tasks).take(limit - letters.len());
+            let read = read_letters(client, layout, jobs).take(limit - letters.len());
             letters.extend(read.try_collect::<Vec<_>>().await?);
         }
         Ok(letters)
     }
 
-    /// Returns the tasks whose dead letter has one of the given `causes`, in order of their
-    /// numbers. If `causes` is empty, every task with a dead letter is returned.
+    /// Returns the jobs whose dead letter has one of the given `causes`, in order of their
+    /// numbers. If `causes` is empty, every job with a dead letter is returned.
     ///
     /// # Errors
     /// Returns the same errors as [`TaskQueue::dead_letters`].
-    pub async fn dead_tasks(&self, causes: &[Cause]) -> Result<Vec<TaskId>, Error> {
+    pub async fn dead_jobs(&self, causes: &[Cause]) -> Result<Vec<JobId>, Error> {
         let inner = self.inner();
-        let tasks = list_dead(&inner.client, &inner.layout).await?;
+        let jobs = list_dead(&inner.client, &inner.layout).await?;
         if causes.is_empty() {
-            return Ok(tasks);
+            return Ok(jobs);
         }
-        let mut letters = read_letters(&inner.client, &inner.layout, tasks);
+        let mut letters = read_letters(&inner.client, &inner.layout, jobs);
         let mut selected = Vec::new();
         while let Some(letter) = letters.try_next().await? {
             if causes.contains(&letter.cause) {
-                selected.push(letter.task);
+                selected.push(letter.job);
             }
         }
         Ok(selected)
     }
 
-    /// Returns the dead letters of `tasks` in the same order, using pipelined reads. Tasks without
+    /// Returns the dead letters of `jobs` in the same order, using pipelined reads. Jobs without
     /// a dead letter are skipped.
     ///
     /// # Errors
     /// Returns the same errors as [`TaskQueue::dead_letters`].
-    pub async fn dead_letters_of(&self, tasks: &[TaskId]) -> Result<Vec<DeadLetter>, Error> {
+    pub async fn dead_letters_of(&self, jobs: &[JobId]) -> Result<Vec<DeadLetter>, Error> {
         let inner = self.inner();
-        read_letters(&inner.client, &inner.layout, tasks.to_vec()).try_collect().await
+        read_letters(&inner.client, &inner.layout, jobs.to_vec()).try_collect().await
     }
 
-    /// Returns the dead letter of a task, or `None` if it has none.
+    /// Returns the dead letter of a job, or `None` if it has none.
     ///
     /// # Errors
     /// Returns the same errors as [`TaskQueue::dead_letters`].
-    pub async fn dead_letter(&self, task: &TaskId) -> Result<Option<DeadLetter>, Error> {
+    pub async fn dead_letter(&self, job: &JobId) -> Result<Option<DeadLetter>, Error> {
         let inner = self.inner();
-        dead_letter(&inner.client, &inner.layout, task).await
+        dead_letter(&inner.client, &inner.layout, job).await
     }
 
-    /// Runs a failed or cancelled task again under the same ID, starting at attempt 1.
+    /// Runs a failed or cancelled job again under the same ID, starting at attempt 1.
     ///
-    /// A retry never repeats finished work. If the task has failed because of other tasks, the call
-    /// retries those that failed by themselves, except cancelled ones. All tasks that have failed
+    /// A retry never repeats finished work. If the job has failed because of other jobs, the call
+    /// retries those that failed by themselves, except cancelled ones. All jobs that have failed
     /// because of a retried one are waiting again when the call returns. A handler that has
-    /// returned an output only runs again if a task that the output needs has been deleted. If the
-    /// handler of a cancelled task is still running, the task starts once it has ended.
+    /// returned an output only runs again if a job that the output needs has been deleted. If the
+    /// handler of a cancelled job is still running, the job starts once it has ended.
     ///
-    /// Returns `false` if the task has no dead letter. Also returns `false`, and logs the reason,
-    /// if the task has failed because of a cancelled one, if an unfinished task has its key, or if
+    /// Returns `false` if the job has no dead letter. Also returns `false`, and logs the reason,
+    /// if the job has failed because of a cancelled one, if an unfinished job has its key, or if
     /// its schedule skips overlapping runs and has an unfinished one. The call retries after a
     /// disconnect.
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request. The outcome is
-    /// `MaybeApplied` if some tasks may have been revived. The others can be retried by their IDs.
-    pub async fn retry(&self, task: &TaskId) -> Result<bool, Error> {
-        let outcome = self.retry_many(std::slice::from_ref(task)).await.pop().transpose()?;
-        Ok(outcome.is_some_and(|outcome| outcome.is_revived(task)))
+    /// `MaybeApplied` if some jobs may have been revived. The others can be retried by their IDs.
+    pub async fn retry(&self, job: &JobId) -> Result<bool, Error> {
+        let outcome = self.retry_many(std::slice::from_ref(job)).await.pop().transpose()?;
+        Ok(outcome.is_some_and(|outcome| outcome.is_revived(job)))
     }
 
-    /// Retries several tasks together like [`TaskQueue::retry`], and returns the outcome for each.
+    /// Retries several jobs together like [`TaskQueue::retry`], and returns the outcome for each.
     ///
-    /// Unlike separate calls, this does not let a task with several failed inputs fail again in
+    /// Unlike separate calls, this does not let a job with several failed inputs fail again in
     /// between.
-    pub async fn retry_many(&self, tasks: &[TaskId]) -> Vec<Result<RetryOutcome, Error>> {
+    pub async fn retry_many(&self, jobs: &[JobId]) -> Vec<Result<RetryOutcome, Error>> {
         let QueueInner { client, layout, .. } = &*self.inner();
-        retry_many(client, layout, tasks).await
+        retry_many(client, layout, jobs).await
     }
 
     /// Logs a warning, now or later, if the masters keep results or dead letters for less time than
@@ -137,46 +137,46 @@ impl TaskQueue {
         });
     }
 
-    /// Resubmits a dead letter as a new task and returns the new task's ID.
+    /// Resubmits a dead letter as a new job and returns the new job's ID.
     ///
-    /// The new task has the same payload and options, takes over the idempotence key, and starts at
+    /// The new job has the same payload and options, takes over the idempotence key, and starts at
     /// attempt 1. The dead letter is deleted in the same multi. The call retries after a
-    /// disconnect, and only one task is created even if several clients replay the dead letter
+    /// disconnect, and only one job is created even if several clients replay the dead letter
     /// concurrently.
     ///
     /// In a queue that has ever had a workflow, the call acts like [`TaskQueue::retry`] and returns
-    /// `task`. It also does so if another task has the key, for the task of a schedule that skips
+    /// `job`. It also does so if another job has the key, for the job of a schedule that skips
     /// overlapping runs, and for a cancelled job of an App whose handler has not ended.
     ///
     /// # Errors
-    /// Returns `NO_NODE` if the task has no dead letter. Also fails if the session ends or the
+    /// Returns `NO_NODE` if the job has no dead letter. Also fails if the session ends or the
     /// server rejects a request.
-    pub async fn replay(&self, task: &TaskId) -> Result<TaskId, Error> {
-        self.replay_many(std::slice::from_ref(task)).await.remove(0)
+    pub async fn replay(&self, job: &JobId) -> Result<JobId, Error> {
+        self.replay_many(std::slice::from_ref(job)).await.remove(0)
     }
 
     /// Replays several dead letters with pipelined requests, and returns the outcome of
-    /// [`TaskQueue::replay`] for each. Unless the connection is lost, the new tasks are numbered in
-    /// the order of `tasks`.
-    pub async fn replay_many(&self, tasks: &[TaskId]) -> Vec<Result<TaskId, Error>> {
+    /// [`TaskQueue::replay`] for each. Unless the connection is lost, the new jobs are numbered in
+    /// the order of `jobs`.
+    pub async fn replay_many(&self, jobs: &[JobId]) -> Vec<Result<JobId, Error>> {
         let inner = self.inner();
-        replay_many(&inner.client, &inner.layout, &inner.discards, tasks).await
+        replay_many(&inner.client, &inner.layout, &inner.discards, jobs).await
     }
 
     /// Replays the dead letters that have one of the given `causes`, and returns the IDs of the new
-    /// tasks. If `causes` is empty, every dead letter is replayed, including cancelled tasks.
+    /// jobs. If `causes` is empty, every dead letter is replayed, including cancelled jobs.
     ///
     /// Dead letters that are created during the call are not replayed.
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request. The outcome is
     /// `MaybeApplied` if other dead letters were replayed.
-    pub async fn replay_dead(&self, causes: &[Cause]) -> Result<Vec<TaskId>, Error> {
+    pub async fn replay_dead(&self, causes: &[Cause]) -> Result<Vec<JobId>, Error> {
         let mut replayed = Vec::new();
         let mut errors = Vec::new();
-        for outcome in self.replay_many(&self.dead_tasks(causes).await?).await {
+        for outcome in self.replay_many(&self.dead_jobs(causes).await?).await {
             match outcome {
-                Ok(task) => replayed.push(task),
+                Ok(job) => replayed.push(job),
                 // Another client deleted this dead letter after it was listed.
                 Err(error) if error.is(NoNode) && error.outcome() == Outcome::NotApplied => {}
                 Err(error) => errors.push(error),
@@ -189,24 +189,24 @@ impl TaskQueue {
         }
     }
 
-    /// Deletes the result or dead letter of a task, together with its idempotence key.
+    /// Deletes the result or dead letter of a job, together with its idempotence key.
     ///
-    /// Returns `false` if the task has neither. A waiting or assigned task is not affected. The
+    /// Returns `false` if the job has neither. A waiting or assigned job is not affected. The
     /// call retries after a disconnect.
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
-    pub async fn forget(&self, task: &TaskId) -> Result<bool, Error> {
-        self.forget_many(std::slice::from_ref(task)).await.remove(0)
+    pub async fn forget(&self, job: &JobId) -> Result<bool, Error> {
+        self.forget_many(std::slice::from_ref(job)).await.remove(0)
     }
 
-    /// Forgets several tasks with pipelined requests, and returns the outcome of
+    /// Forgets several jobs with pipelined requests, and returns the outcome of
     /// [`TaskQueue::forget`] for each.
-    pub async fn forget_many(&self, tasks: &[TaskId]) -> Vec<Result<bool, Error>> {
+    pub async fn forget_many(&self, jobs: &[JobId]) -> Vec<Result<bool, Error>> {
         let sweep = &self.sweep();
-        let mut outcomes = Vec::with_capacity(tasks.len());
-        for tasks in tasks.chunks(MAX_IN_FLIGHT) {
-            let deletions = tasks.iter().map(|task| self.forget_with(sweep, task));
+        let mut outcomes = Vec::with_capacity(jobs.len());
+        for jobs in jobs.chunks(MAX_IN_FLIGHT) {
+            let deletions = jobs.iter().map(|job| self.forget_with(sweep, job));
             outcomes.extend(join_all(deletions).await);
         }
         outcomes
@@ -235,18 +235,17 @@ impl TaskQueue {
         sweep.sweep(RecordKind::Dead, age).await
     }
 
-    /// Deletes the result or the dead letter of a task. Returns `false` if it has neither.
-    async fn forget_with(&self, sweep: &RetentionSweep, task: &TaskId) -> Result<bool, Error> {
-        if sweep.forget(task, RecordKind::Done).await?
-            || sweep.forget(task, RecordKind::Dead).await?
+    /// Deletes the result or the dead letter of a job. Returns `false` if it has neither.
+    async fn forget_with(&self, sweep: &RetentionSweep, job: &JobId) -> Result<bool, Error> {
+        if sweep.forget(job, RecordKind::Done).await? || sweep.forget(job, RecordKind::Dead).await?
         {
             return Ok(true);
         }
-        // A cancelled task has no dead letter while its handler is running.
-        if dead_letter(&sweep.client, &sweep.layout, task).await?.is_none() {
+        // A cancelled job has no dead letter while its handler is running.
+        if dead_letter(&sweep.client, &sweep.layout, job).await?.is_none() {
             return Ok(false);
         }
-        let options = PurgeOptions::new().states([TaskState::Dead]).only([task.clone()]);
+        let options = PurgeOptions::new().states([Place::Dead]).only([job.clone()]);
         Ok(Box::pin(self.purge(&options)).await? > 0)
     }
 

@@ -10,20 +10,20 @@ use crate::base::session::{ErrorClass, after_partial_write, classify};
 use crate::tasks::model::job_key::job_key;
 use crate::tasks::model::selection::JobSelection;
 use crate::tasks::operations::status::StateReader;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
-/// The maximum number of tasks whose delays are ended concurrently.
+/// The maximum number of jobs whose delays are ended concurrently.
 const MAX_IN_FLIGHT: usize = 128;
 
 #[doc(hidden)]
 impl TaskQueue {
-    /// Returns the task that has the idempotence key `key`, and the name of its function.
+    /// Returns the job that has the idempotence key `key`, and the name of its task.
     ///
     /// # Errors
     /// Returns the same errors as [`TaskQueue::status`].
-    pub async fn holder_of(&self, key: &str) -> Result<Option<(TaskId, String)>, Error> {
+    pub async fn holder_of(&self, key: &str) -> Result<Option<(JobId, String)>, Error> {
         let Some((id, location)) = self.locate_by_key(key).await? else { return Ok(None) };
-        Ok(Some((id.clone(), location.decode(id).function().to_owned())))
+        Ok(Some((id.clone(), location.decode(id).task().to_owned())))
     }
 
     /// Returns the job that an App has submitted with `key`, under the first of `names` that has
@@ -31,11 +31,11 @@ impl TaskQueue {
     ///
     /// # Errors
     /// Returns the same errors as [`TaskQueue::status`].
-    pub async fn find_job(&self, names: &[String], key: &str) -> Result<Option<TaskId>, Error> {
+    pub async fn find_job(&self, names: &[String], key: &str) -> Result<Option<JobId>, Error> {
         for name in names {
             // A name can contain the separator, so the job of another task can have the same key.
-            if let Some((job, function)) = self.holder_of(&job_key(name, key)).await?
-                && function == *name
+            if let Some((job, task)) = self.holder_of(&job_key(name, key)).await?
+                && task == *name
             {
                 return Ok(Some(job));
             }
@@ -48,7 +48,7 @@ impl TaskQueue {
     ///
     /// # Errors
     /// Returns the same errors as [`TaskQueue::status`].
-    pub async fn select_jobs(&self, selection: &JobSelection) -> Result<Vec<TaskId>, Error> {
+    pub async fn select_jobs(&self, selection: &JobSelection) -> Result<Vec<JobId>, Error> {
         let (client, layout) = self.session();
         Ok(StateReader::new(&client, &layout).select(selection).await?.into_keys().collect())
     }
@@ -81,15 +81,15 @@ impl TaskQueue {
         tally.finish()
     }
 
-    /// Ends the delays of several tasks like [`TaskQueue::run_now`], and returns how many had one.
+    /// Ends the delays of several jobs like [`TaskQueue::run_now`], and returns how many had one.
     ///
     /// # Errors
     /// Returns the same errors as [`TaskQueue::retry_jobs`].
-    pub async fn run_now_many(&self, tasks: &[TaskId]) -> Result<u64, Error> {
+    pub async fn run_now_many(&self, jobs: &[JobId]) -> Result<u64, Error> {
         let limit = window(&self.session().0, MAX_IN_FLIGHT);
         let mut tally = BulkTally::default();
-        let run_now = |index: usize| self.run_now(&tasks[index]);
-        let mut outcomes = stream::iter(0..tasks.len()).map(run_now).buffer_unordered(limit);
+        let run_now = |index: usize| self.run_now(&jobs[index]);
+        let mut outcomes = stream::iter(0..jobs.len()).map(run_now).buffer_unordered(limit);
         while let Some(outcome) = outcomes.next().await {
             if outcome.as_ref().is_err_and(|error| classify(error) != ErrorClass::Rejected) {
                 // The calls that are still in flight may take effect.

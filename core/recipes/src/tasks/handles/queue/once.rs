@@ -1,4 +1,4 @@
-//! Submits tasks on behalf of a running task, unless an earlier attempt has submitted them.
+//! Submits jobs on behalf of a running job, unless an earlier attempt has submitted them.
 
 use bytes::Bytes;
 use pinfold_client::ErrorCode::ConnectionLoss;
@@ -9,27 +9,27 @@ use crate::base::retry::Backoff;
 use crate::base::session::after_partial_write;
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::operations::call_receipts::{CallReceiptStore, is_receipt_conflict};
-use crate::tasks::operations::submission::SubmittedTask;
-use crate::tasks::record::TaskId;
+use crate::tasks::operations::submission::SubmittedJob;
+use crate::tasks::record::JobId;
 
 impl TaskQueue {
-    /// Submits those of `tasks` whose receipts do not exist yet, and returns all of them.
+    /// Submits those of `jobs` whose receipts do not exist yet, and returns all of them.
     /// `foreign` is empty, or has a second name for each receipt.
     pub(crate) async fn submit_once(
         &self,
-        parent: &TaskId,
-        tasks: &[(Bytes, TaskOptions)],
+        parent: &JobId,
+        jobs: &[(Bytes, TaskOptions)],
         foreign: &[String],
-    ) -> Result<Vec<SubmittedTask>, Error> {
+    ) -> Result<Vec<SubmittedJob>, Error> {
         let QueueInner { client, layout, sequencer, .. } = &*self.inner();
         // Reading the receipts must not reorder the parent's calls that share a key.
-        let keys = tasks
+        let keys = jobs
             .iter()
             .filter_map(|(_, options)| Some(format!("{parent}/{}", options.key.as_ref()?)));
         let place = sequencer.join(keys.collect(), &[]);
         place.wait().await;
 
-        let own = tasks.iter().map(|(_, options)| &options.receipt);
+        let own = jobs.iter().map(|(_, options)| &options.receipt);
         let names: Vec<_> = own.chain(foreign).map(String::as_str).collect();
         let mut client = client.clone();
         let mut backoff = Backoff::new();
@@ -46,14 +46,14 @@ impl TaskQueue {
                     continue;
                 }
             };
-            for (index, task) in known.split_off(tasks.len()).into_iter().enumerate() {
-                known[index] = known[index].take().or(task);
+            for (index, job) in known.split_off(jobs.len()).into_iter().enumerate() {
+                known[index] = known[index].take().or(job);
             }
             let existed =
                 existed.get_or_insert_with(|| known.iter().map(Option::is_some).collect());
 
-            let new: Vec<_> = (0..tasks.len()).filter(|index| known[*index].is_none()).collect();
-            let batch = new.iter().map(|index| tasks[*index].clone()).collect();
+            let new: Vec<_> = (0..jobs.len()).filter(|index| known[*index].is_none()).collect();
+            let batch = new.iter().map(|index| jobs[*index].clone()).collect();
             let created = match self.find_or_submit(batch).await {
                 Ok(created) => created,
                 // The receipts show what a lost request or a rival attempt has created.
@@ -67,13 +67,13 @@ impl TaskQueue {
 
             let names = new.iter().map(|index| names[*index].to_owned());
             let store = CallReceiptStore { client: &client.living(), ..store };
-            store.record(names.zip(SubmittedTask::ids(created.clone())).collect()).await;
+            store.record(names.zip(SubmittedJob::ids(created.clone())).collect()).await;
 
             let mut created = created.into_iter();
             let known = known.into_iter().zip(existed).map(|(id, existed)| {
-                id.map(|id| SubmittedTask { id, existed: *existed || !has_written })
+                id.map(|id| SubmittedJob { id, existed: *existed || !has_written })
             });
-            return Ok(known.filter_map(|task| task.or_else(|| created.next())).collect());
+            return Ok(known.filter_map(|job| job.or_else(|| created.next())).collect());
         }
     }
 }

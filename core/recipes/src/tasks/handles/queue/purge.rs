@@ -1,8 +1,8 @@
-//! Deletion of tasks in bulk.
+//! Deletion of jobs in bulk.
 //!
-//! A purge needs no new znode, so it works however full the queue or the servers are. Each task is
+//! A purge needs no new znode, so it works however full the queue or the servers are. Each job is
 //! deleted in the same multi as its idempotence key and its progress report. If possible, an
-//! assigned task is [marked](crate::tasks::operations::marked) instead, and its worker deletes it.
+//! assigned job is [marked](crate::tasks::operations::marked) instead, and its worker deletes it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -24,46 +24,46 @@ use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::model::selection::JobSelection;
-use crate::tasks::model::task::{FoundTask, TaskState};
+use crate::tasks::model::task::{FoundJob, Place};
 use crate::tasks::operations::call_receipts::receipt_deletion;
 use crate::tasks::operations::clock::{ensure_server_time, now};
 use crate::tasks::operations::dead_letter::delete_progress;
 use crate::tasks::operations::discards::DiscardLog;
-use crate::tasks::operations::marked::{MarkedTask, is_refusal, may_mark};
+use crate::tasks::operations::marked::{MarkedJob, is_refusal, may_mark};
 use crate::tasks::operations::retention::{Deletion, is_conflict};
-use crate::tasks::operations::scan::Place;
+use crate::tasks::operations::scan::ListedPlace;
 use crate::tasks::operations::status::StateReader;
 use crate::tasks::operations::submission::Key;
 use crate::tasks::operations::succession::release_key_ops;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::mark::{Mark, Sequel};
-use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::record::{JobHead, JobId};
 
-/// The maximum number of tasks that are read or deleted concurrently. The tasks of a whole page
+/// The maximum number of jobs that are read or deleted concurrently. The jobs of a whole page
 /// then share their record as discarded. Their reads are paced by their size.
 const MAX_IN_FLIGHT: usize = FULL_PAGE as usize;
 
-/// The reason that the handler of a purged task receives.
+/// The reason that the handler of a purged job receives.
 const PURGED: &str = "the task was deleted";
 
-/// Selects the tasks that [`TaskQueue::purge`] deletes.
+/// Selects the jobs that [`TaskQueue::purge`] deletes.
 ///
 /// ```
-/// use pinfold_recipes::{PurgeOptions, TaskState};
+/// use pinfold_recipes::{PurgeOptions, Place};
 ///
-/// let options = PurgeOptions::new().states([TaskState::Waiting, TaskState::Dead]).names(["mail"]);
+/// let options = PurgeOptions::new().states([Place::Waiting, Place::Dead]).names(["mail"]);
 /// ```
 #[derive(Clone, Debug)]
 #[must_use]
 pub struct PurgeOptions {
     jobs: JobSelection,
-    only: Option<BTreeSet<TaskId>>,
+    only: Option<BTreeSet<JobId>>,
     is_dry_run: bool,
 }
 
 impl Default for PurgeOptions {
     fn default() -> PurgeOptions {
-        PurgeOptions::from(JobSelection::new([])).states([TaskState::Waiting])
+        PurgeOptions::from(JobSelection::new([])).states([Place::Waiting])
     }
 }
 
@@ -75,45 +75,45 @@ impl From<JobSelection> for PurgeOptions {
 }
 
 impl PurgeOptions {
-    /// Returns the options that select all waiting tasks, including delayed ones.
+    /// Returns the options that select all waiting jobs, including delayed ones.
     pub fn new() -> PurgeOptions {
         PurgeOptions::default()
     }
 
-    /// Selects the tasks in these states, instead of the waiting tasks.
-    pub fn states(self, states: impl IntoIterator<Item = TaskState>) -> PurgeOptions {
+    /// Selects the jobs in these states, instead of the waiting jobs.
+    pub fn states(self, states: impl IntoIterator<Item = Place>) -> PurgeOptions {
         PurgeOptions { jobs: self.jobs.kinds(states), ..self }
     }
 
-    /// Selects only the tasks with one of these names. An empty name selects unnamed tasks.
+    /// Selects only the jobs with one of these names. An empty name selects unnamed jobs.
     pub fn names(self, names: impl IntoIterator<Item = impl Into<String>>) -> PurgeOptions {
         PurgeOptions { jobs: self.jobs.names(names), ..self }
     }
 
-    /// Selects only among these tasks, so that the purge reads no others.
-    pub fn only(self, tasks: impl IntoIterator<Item = TaskId>) -> PurgeOptions {
-        PurgeOptions { only: Some(tasks.into_iter().collect()), ..self }
+    /// Selects only among these jobs, so that the purge reads no others.
+    pub fn only(self, jobs: impl IntoIterator<Item = JobId>) -> PurgeOptions {
+        PurgeOptions { only: Some(jobs.into_iter().collect()), ..self }
     }
 
-    /// Sets whether the selected tasks are only counted.
+    /// Sets whether the selected jobs are only counted.
     pub fn dry_run(self, is_dry_run: bool) -> PurgeOptions {
         PurgeOptions { is_dry_run, ..self }
     }
 }
 
 impl TaskQueue {
-    /// Deletes the selected tasks with their idempotence keys, and returns how many were deleted.
+    /// Deletes the selected jobs with their idempotence keys, and returns how many were deleted.
     ///
     /// Unlike [`TaskQueue::cancel`], this leaves no dead letter, so it needs no free room. A call
-    /// that waits for a deleted task fails with `NO_NODE`, and a worker that holds one loses it.
+    /// that waits for a deleted job fails with `NO_NODE`, and a worker that holds one loses it.
     ///
-    /// A task that is submitted or changes its state during the call may be left. Pause the queue
-    /// first to keep waiting tasks from being assigned. The call retries after a disconnect.
+    /// A job that is submitted or changes its state during the call may be left. Pause the queue
+    /// first to keep waiting jobs from being assigned. The call retries after a disconnect.
     ///
     /// # Errors
     /// Returns `NO_NODE` if the queue does not exist. Also fails if the session ends. If the server
-    /// rejects a request for one task, the others are still deleted, and the first rejection is
-    /// returned. The outcome is `MaybeApplied` if some tasks were deleted.
+    /// rejects a request for one job, the others are still deleted, and the first rejection is
+    /// returned. The outcome is `MaybeApplied` if some jobs were deleted.
     pub async fn purge(&self, options: &PurgeOptions) -> Result<u64, Error> {
         let QueueInner { client, layout, discards, .. } = &*self.inner();
         let batcher = Batcher::start(client);
@@ -127,7 +127,7 @@ impl TaskQueue {
     }
 }
 
-/// The fields that a purge needs from the header of a task, a result or a dead letter.
+/// The fields that a purge needs from the header of a job, a result or a dead letter.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct PurgedHead {
@@ -136,9 +136,9 @@ struct PurgedHead {
     #[serde(rename = "progress")]
     has_progress: bool,
     follows: Option<CompactId>,
-    /// The task in a dead letter.
+    /// The job in a dead letter.
     #[serde(rename = "task")]
-    task: Option<Box<PurgedHead>>,
+    job: Option<Box<PurgedHead>>,
 }
 
 /// One call to [`TaskQueue::purge`].
@@ -163,56 +163,56 @@ impl Purge<'_> {
             }
             for place in places {
                 let only = self.options.only.as_ref();
-                // A worker has few tasks, so listing them takes fewer requests than trying each ID.
-                if place.0 != TaskState::Assigned
-                    && let Some(tasks) = only
+                // A worker has few jobs, so listing them takes fewer requests than trying each ID.
+                if place.0 != Place::Assigned
+                    && let Some(jobs) = only
                 {
-                    self.delete_all(&place, tasks.iter().rev().cloned().collect(), &mut rejection)
+                    self.delete_all(&place, jobs.iter().rev().cloned().collect(), &mut rejection)
                         .await?;
                     continue;
                 }
-                // The workers take the oldest tasks, so start at the other end.
+                // The workers take the oldest jobs, so start at the other end.
                 let heads = HeadReader::default();
                 let mut listing = Listing::descending(self.parent(&place), FULL_PAGE);
-                while let Some(mut tasks) = listing.next_ids(self.client).await? {
-                    tasks.retain(|task| only.is_none_or(|only| only.contains(task)));
-                    let tasks = self.preselect(&heads, &place, tasks).await;
-                    self.delete_all(&place, tasks, &mut rejection).await?;
+                while let Some(mut jobs) = listing.next_ids(self.client).await? {
+                    jobs.retain(|job| only.is_none_or(|only| only.contains(job)));
+                    let jobs = self.preselect(&heads, &place, jobs).await;
+                    self.delete_all(&place, jobs, &mut rejection).await?;
                 }
             }
             rejection.map_or(Ok(()), Err)
         })
     }
 
-    /// Leaves out the tasks whose headers are not selected, so that their payloads are not read.
+    /// Leaves out the jobs whose headers are not selected, so that their payloads are not read.
     async fn preselect(
         &self,
         heads: &HeadReader,
-        place: &Place,
-        tasks: Vec<TaskId>,
-    ) -> Vec<TaskId> {
+        place: &ListedPlace,
+        jobs: Vec<JobId>,
+    ) -> Vec<JobId> {
         if !self.options.jobs.depends_on_record() || heads.reads_payloads() {
-            return tasks;
+            return jobs;
         }
-        let names: Vec<_> = tasks.iter().map(TaskId::as_str).collect();
+        let names: Vec<_> = jobs.iter().map(JobId::as_str).collect();
         let reads = heads.read(self.client, &self.parent(place), &names).await;
-        let may_be_selected = |(task, read): (TaskId, Result<_, _>)| {
-            let Ok((data, stat)) = read else { return Some(task) };
-            let found = FoundTask::new(task, place.0, place.1.clone(), data, stat);
+        let may_be_selected = |(job, read): (JobId, Result<_, _>)| {
+            let Ok((data, stat)) = read else { return Some(job) };
+            let found = FoundJob::new(job, place.0, place.1.clone(), data, stat);
             self.options.jobs.has_record(&found).then_some(found.id)
         };
-        tasks.into_iter().zip(reads).filter_map(may_be_selected).collect()
+        jobs.into_iter().zip(reads).filter_map(may_be_selected).collect()
     }
 
-    /// Deletes `tasks` concurrently, and keeps the first request that the server rejects.
+    /// Deletes `jobs` concurrently, and keeps the first request that the server rejects.
     async fn delete_all(
         &self,
-        place: &Place,
-        tasks: Vec<TaskId>,
+        place: &ListedPlace,
+        jobs: Vec<JobId>,
         rejection: &mut Option<Error>,
     ) -> Result<(), Error> {
-        let mut deletions = stream::iter(tasks)
-            .map(|task| self.delete(place, task))
+        let mut deletions = stream::iter(jobs)
+            .map(|job| self.delete(place, job))
             .buffer_unordered(window(self.client, MAX_IN_FLIGHT));
         while let Some(deleted) = deletions.next().await {
             match deleted {
@@ -225,15 +225,15 @@ impl Purge<'_> {
         Ok(())
     }
 
-    fn parent(&self, (state, worker): &Place) -> String {
+    fn parent(&self, (state, worker): &ListedPlace) -> String {
         match state {
-            TaskState::Assigned => self.layout.assignments(worker),
+            Place::Assigned => self.layout.assignments(worker),
             _ => state.parent(self.layout),
         }
     }
 
-    /// Returns the places of the selected states, in the order in which tasks pass them.
-    async fn places(&self) -> Result<Vec<Place>, Error> {
+    /// Returns the places of the selected states, in the order in which jobs pass them.
+    async fn places(&self) -> Result<Vec<ListedPlace>, Error> {
         let client = self.client;
         let layout = self.layout;
         let synced = client.sync(layout.root());
@@ -242,32 +242,32 @@ impl Purge<'_> {
         let Some((workers, _)) = none_if_missing(workers.await)? else {
             return Err(Error::new(NoNode, "no task queue has this root").with_path(layout.root()));
         };
-        let mut places = vec![(TaskState::Waiting, String::new())];
-        places.extend(workers.into_iter().map(|worker| (TaskState::Assigned, worker)));
-        places.extend([TaskState::Done, TaskState::Dead].map(|state| (state, String::new())));
+        let mut places = vec![(Place::Waiting, String::new())];
+        places.extend(workers.into_iter().map(|worker| (Place::Assigned, worker)));
+        places.extend([Place::Done, Place::Dead].map(|state| (state, String::new())));
         let selected = self.options.jobs.places();
         places.retain(|(place, _)| selected.contains(place));
         Ok(places)
     }
 
-    /// Deletes and counts a listed task, unless it is not selected or has moved.
-    async fn delete(&self, place: &Place, task: TaskId) -> Result<(), Error> {
+    /// Deletes and counts a listed job, unless it is not selected or has moved.
+    async fn delete(&self, place: &ListedPlace, job: JobId) -> Result<(), Error> {
         let mut backoff = Backoff::new();
         let mut is_reply_lost = false;
-        let mut marks = place.0 == TaskState::Assigned;
+        let mut marks = place.0 == Place::Assigned;
         loop {
             let Some((ops, key)) =
-                retry_on_disconnect(self.client, || self.ops(place, &task, marks)).await?
+                retry_on_disconnect(self.client, || self.ops(place, &job, marks)).await?
             else {
-                // After a lost reply, the task is probably gone because of that request.
+                // After a lost reply, the job is probably gone because of that request.
                 self.count.fetch_add(u64::from(is_reply_lost), Ordering::Relaxed);
                 return Ok(());
             };
 
-            // This precedes the deletion, because a task that is gone without such a record counts
+            // This precedes the deletion, because a job that is gone without such a record counts
             // as having succeeded.
-            if !self.options.is_dry_run && place.0 != TaskState::Done {
-                self.discards.record(self.client, self.layout, std::slice::from_ref(&task)).await?;
+            if !self.options.is_dry_run && place.0 != Place::Done {
+                self.discards.record(self.client, self.layout, std::slice::from_ref(&job)).await?;
             }
 
             let len = ops.len();
@@ -295,41 +295,41 @@ impl Purge<'_> {
         Ok(())
     }
 
-    /// Returns the operations that delete a listed task, or `None` if it is missing or is not
-    /// selected. A znode that is not a valid record counts as an unnamed task. `marks` is whether
+    /// Returns the operations that delete a listed job, or `None` if it is missing or is not
+    /// selected. A znode that is not a valid record counts as an unnamed job. `marks` is whether
     /// to mark an assignment if its worker allows that.
     async fn ops(
         &self,
-        place: &Place,
-        task: &TaskId,
+        place: &ListedPlace,
+        job: &JobId,
         marks: bool,
     ) -> Result<Option<Deletion>, Error> {
         let client = self.client;
         let layout = self.layout;
-        let path = FoundTask::path_of(layout, task, place.0, &place.1);
+        let path = FoundJob::path_of(layout, job, place.0, &place.1);
         let Some((data, stat)) = none_if_missing(bulk::get(client, &path).await)? else {
             return Ok(None);
         };
-        let found = FoundTask::new(task.clone(), place.0, place.1.clone(), data.clone(), stat);
+        let found = FoundJob::new(job.clone(), place.0, place.1.clone(), data.clone(), stat);
         if !self.is_selected(found).await? {
             return Ok(None);
         }
         let outer = decode::<PurgedHead>(&data).map(|(head, _)| head).unwrap_or_default();
-        let head = outer.task.as_deref().unwrap_or(&outer);
-        let marked = if marks { self.marked(task, &place.1, &data, &stat).await? } else { None };
+        let head = outer.job.as_deref().unwrap_or(&outer);
+        let marked = if marks { self.marked(job, &place.1, &data, &stat).await? } else { None };
         let mut ops = match &marked {
             Some(marked) => marked.write_ops(layout),
             None => vec![MultiOp::Delete { path, version: stat.version }],
         };
-        if head.has_progress && client.exists(&layout.progress_of(task)).await?.is_some() {
-            ops.push(delete_progress(layout, task));
+        if head.has_progress && client.exists(&layout.progress_of(job)).await?.is_some() {
+            ops.push(delete_progress(layout, job));
         }
-        if place.0 != TaskState::Done {
+        if place.0 != Place::Done {
             ops.extend(receipt_deletion(client, layout, &head.id).await?);
         }
         // Guarding a key is a write, which a dry run must not make.
         let key = if self.options.is_dry_run || marked.is_some() { "" } else { &head.key };
-        let key = Key::guard_own(client, layout, key, task, &head.id).await?;
+        let key = Key::guard_own(client, layout, key, job, &head.id).await?;
         ops.extend(release_key_ops(client, layout, &key, head.follows).await?);
         Ok(Some((ops, key)))
     }
@@ -337,30 +337,30 @@ impl Purge<'_> {
     /// Returns an assignment with the mark that deletes it, or `None` if it cannot have one.
     async fn marked(
         &self,
-        task: &TaskId,
+        job: &JobId,
         worker: &str,
         data: &Bytes,
         stat: &Stat,
-    ) -> Result<Option<MarkedTask>, Error> {
-        let Ok((head, payload)) = decode::<TaskHead>(data) else { return Ok(None) };
+    ) -> Result<Option<MarkedJob>, Error> {
+        let Ok((head, payload)) = decode::<JobHead>(data) else { return Ok(None) };
         let mark = match head.mark() {
             Some(mark) => Mark::new(&mark.reason, &mark.writer_id, mark.at_ms, Sequel::Forget),
             None => Mark::new(PURGED, "", now(self.client), Sequel::Purge),
         };
-        let marked = MarkedTask::new(task, worker, head, payload, stat, mark);
+        let marked = MarkedJob::new(job, worker, head, payload, stat, mark);
         Ok(may_mark(self.client, self.layout, worker, stat).await?.then_some(marked))
     }
 
-    async fn is_selected(&self, task: FoundTask) -> Result<bool, Error> {
+    async fn is_selected(&self, job: FoundJob) -> Result<bool, Error> {
         let jobs = &self.options.jobs;
-        if task.is_deleted() || !jobs.has_record(&task) {
+        if job.is_deleted() || !jobs.has_record(&job) {
             return Ok(false);
         }
-        if jobs.has_kind_of(&task) {
+        if jobs.has_kind_of(&job) {
             return Ok(true);
         }
-        let classified = self.reader.classify(vec![task]).await?;
-        Ok(classified.iter().any(|(task, standing)| jobs.has_state(task, standing.state())))
+        let classified = self.reader.classify(vec![job]).await?;
+        Ok(classified.iter().any(|(job, standing)| jobs.has_state(job, standing.state())))
     }
 }
 
@@ -373,7 +373,7 @@ mod tests {
     fn partial_header_reads_the_stored_form() {
         let json =
             r#"{"task":{"id":"submission","key":"order-17","progress":true,"follows":"t-01"}}"#;
-        let head = read::<PurgedHead>(json).task.expect("the task of a dead letter");
+        let head = read::<PurgedHead>(json).job.expect("the task of a dead letter");
         assert_eq!((&*head.id, &*head.key), ("submission", "order-17"));
         assert!(head.has_progress);
         assert_eq!(head.follows, CompactId::parse("t-01"));

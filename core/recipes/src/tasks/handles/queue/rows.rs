@@ -1,6 +1,6 @@
 //! Submits the rows of an outbox, and decides what becomes of each.
 //!
-//! A row needs no task ID. After any failure, including a lost reply, the receipts show which rows
+//! A row needs no job ID. After any failure, including a lost reply, the receipts show which rows
 //! are stored, and the others are simply submitted again.
 
 use std::collections::{HashMap, VecDeque};
@@ -24,7 +24,7 @@ use crate::tasks::operations::row_receipts::{Epoch, RowReceipts, release};
 use crate::tasks::operations::submission::{Submission, count_waiting};
 use crate::tasks::record::row_id::RowId;
 
-/// The maximum number of rows with one key that are submitted as one task.
+/// The maximum number of rows with one key that are submitted as one job.
 const MAX_MERGED_ROWS: usize = 32;
 /// The maximum number of rows whose inputs are checked concurrently.
 const MAX_CHECKS_IN_FLIGHT: usize = 16;
@@ -156,17 +156,17 @@ impl RowBatch<'_> {
         let mut receipts = self.drop_stored().await?;
         self.drop_without_inputs().await?;
 
-        let mut max_tasks = usize::MAX;
+        let mut max_jobs = usize::MAX;
         let mut conflicts = 0;
         loop {
-            let tasks = self.next_tasks(count_waiting(client, layout).await?, max_tasks);
-            if tasks.is_empty() {
+            let jobs = self.next_jobs(count_waiting(client, layout).await?, max_jobs);
+            if jobs.is_empty() {
                 return Ok(());
             }
 
-            match self.submit(&tasks, receipts).await {
+            match self.submit(&jobs, receipts).await {
                 Ok(()) => {
-                    for at in tasks.iter().flatten() {
+                    for at in jobs.iter().flatten() {
                         self.set_fate(*at, RowFate::Submitted);
                     }
                     self.drop_decided();
@@ -177,13 +177,13 @@ impl RowBatch<'_> {
                 Err(error) if is_receipt_conflict(layout, &error) && conflicts < MAX_CONFLICTS => {
                     conflicts += 1;
                 }
-                Err(error) if !may_concern_one_task(&error) => {
+                Err(error) if !may_concern_one_job(&error) => {
                     drop(self.drop_stored().await);
                     return Err(error);
                 }
-                // The error does not name its row, so the rest is submitted one task at a time.
-                Err(_) if tasks.len() > 1 => max_tasks = 1,
-                Err(error) => self.reject(tasks[0][0], error)?,
+                // The error does not name its row, so the rest is submitted one job at a time.
+                Err(_) if jobs.len() > 1 => max_jobs = 1,
+                Err(error) => self.reject(jobs[0][0], error)?,
             }
 
             // A submission that has failed may still have stored some of its rows.
@@ -225,16 +225,16 @@ impl RowBatch<'_> {
         Ok(receipts.in_epoch(layout, self.epoch))
     }
 
-    /// Fails the candidates that depend on a task that does not exist.
+    /// Fails the candidates that depend on a job that does not exist.
     async fn drop_without_inputs(&mut self) -> Result<(), Error> {
         let QueueInner { client, layout, .. } = &**self.queue;
         let mut checks = Vec::new();
         for (position, PendingRow { job, .. }) in self.pending.iter_mut().enumerate() {
             if job.head.options.links.has_dependencies() {
                 checks.push(async move {
-                    let mut task = [(job.head.clone(), job.payload.clone())];
-                    let checked = check_inputs(client, layout, &mut task).await;
-                    [(job.head, _)] = task;
+                    let mut checked_job = [(job.head.clone(), job.payload.clone())];
+                    let checked = check_inputs(client, layout, &mut checked_job).await;
+                    [(job.head, _)] = checked_job;
                     (position, checked)
                 });
             }
@@ -250,45 +250,45 @@ impl RowBatch<'_> {
         Ok(())
     }
 
-    /// Chooses up to `limit` tasks with distinct keys, given the number of `waiting` tasks. Returns
-    /// the positions of each task's candidates, starting with the one that is submitted.
+    /// Chooses up to `limit` jobs with distinct keys, given the number of `waiting` jobs. Returns
+    /// the positions of each job's candidates, starting with the one that is submitted.
     ///
     /// Successive rows with the same key and policy need only one submission: that of the last if
     /// they replace, and otherwise that of the first.
-    fn next_tasks(&self, waiting: u64, limit: usize) -> Vec<Vec<usize>> {
-        let mut tasks: Vec<Vec<usize>> = Vec::new();
-        // For each key, the task that its next row may join, or `None` if that row must wait.
+    fn next_jobs(&self, waiting: u64, limit: usize) -> Vec<Vec<usize>> {
+        let mut jobs: Vec<Vec<usize>> = Vec::new();
+        // For each key, the job that its next row may join, or `None` if that row must wait.
         let mut open: HashMap<&str, Option<usize>> = HashMap::new();
         for (position, PendingRow { job, max_waiting, .. }) in self.pending.iter().enumerate() {
             let key = job.head.options.key.as_str();
             if let Some(slot) = open.get_mut(key) {
-                *slot = slot.filter(|task| {
-                    let rows = &tasks[*task];
+                *slot = slot.filter(|index| {
+                    let rows = &jobs[*index];
                     let first = &self.pending[rows[0]].job;
                     rows.len() < MAX_MERGED_ROWS
                         && first.policy == job.policy
-                        && first.head.options.needs.function() == job.head.options.needs.function()
+                        && first.head.options.needs.task() == job.head.options.needs.task()
                 });
-                if let Some(rows) = slot.map(|task| &mut tasks[task]) {
+                if let Some(rows) = slot.map(|index| &mut jobs[index]) {
                     rows.insert(if job.policy.replaces { 0 } else { rows.len() }, position);
                 }
                 continue;
             }
-            let has_room = *max_waiting == 0 || waiting + (tasks.len() as u64) < *max_waiting;
-            let task = (has_room && tasks.len() < limit).then_some(tasks.len());
-            tasks.extend(task.map(|_| vec![position]));
+            let has_room = *max_waiting == 0 || waiting + (jobs.len() as u64) < *max_waiting;
+            let index = (has_room && jobs.len() < limit).then_some(jobs.len());
+            jobs.extend(index.map(|_| vec![position]));
             if !key.is_empty() {
-                open.insert(key, task);
+                open.insert(key, index);
             }
         }
-        tasks
+        jobs
     }
 
-    async fn submit(&self, tasks: &[Vec<usize>], mut receipts: RowReceipts) -> Result<(), Error> {
+    async fn submit(&self, jobs: &[Vec<usize>], mut receipts: RowReceipts) -> Result<(), Error> {
         let QueueInner { client, layout, .. } = &**self.queue;
         let mut records = Vec::new();
         let mut policies = Vec::new();
-        for rows in tasks {
+        for rows in jobs {
             let RowJob { head, payload, policy } = &self.pending[rows[0]].job;
             records.push((head.clone(), payload.clone()));
             policies.push(*policy);
@@ -313,7 +313,7 @@ impl RowBatch<'_> {
         } else if key.is_empty() {
             return Err(error);
         } else {
-            // The ACL of one key or its task may be the cause, and an operator can change it.
+            // The ACL of one key or its job may be the cause, and an operator can change it.
             self.pending.retain(|row| row.job.head.options.key != key);
             self.outcomes.error = Some(error);
         }
@@ -329,7 +329,7 @@ fn is_invalid(error: &Error) -> bool {
     error.kind() == ErrorKind::InvalidArgument || error.is(BadArguments)
 }
 
-/// Returns `true` if the other tasks of a batch that has failed with `error` may be accepted.
-fn may_concern_one_task(error: &Error) -> bool {
+/// Returns `true` if the other jobs of a batch that has failed with `error` may be accepted.
+fn may_concern_one_job(error: &Error) -> bool {
     is_invalid(error) || error.is(NoAuth)
 }

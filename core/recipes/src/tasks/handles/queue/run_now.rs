@@ -1,4 +1,4 @@
-//! Ends the delay or the backoff of a waiting task.
+//! Ends the delay or the backoff of a waiting job.
 
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::{Client, Error, MultiOp};
@@ -11,26 +11,26 @@ use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::model::delays::end_delay;
 use crate::tasks::operations::clock::{ensure_server_time, now};
-use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::record::{JobHead, JobId};
 
 impl TaskQueue {
-    /// Makes a delayed task due, whether it was submitted with a delay or waits for its next
-    /// attempt. Returns `false` if the task is not delayed, does not exist, or waits for its
+    /// Makes a delayed job due, whether it was submitted with a delay or waits for its next
+    /// attempt. Returns `false` if the job is not delayed, does not exist, or waits for its
     /// cancelled handler to return.
     ///
-    /// The task keeps its attempts and its priority. It still waits for its inputs, its limits and
+    /// The job keeps its attempts and its priority. It still waits for its inputs, its limits and
     /// the end of a pause. The call retries after a disconnect, and returns `true` if a write whose
     /// reply was lost may have ended the delay.
     ///
     /// # Errors
     /// Returns an error if the session ends or the server rejects a request.
-    pub async fn run_now(&self, task: &TaskId) -> Result<bool, Error> {
+    pub async fn run_now(&self, job: &JobId) -> Result<bool, Error> {
         let QueueInner { client, layout, .. } = &*self.inner();
         ensure_server_time(client, layout).await;
         let mut backoff = Backoff::new();
         let mut may_have_written = false;
         loop {
-            let write = match delay_ending_op(client, layout, task).await {
+            let write = match delay_ending_op(client, layout, job).await {
                 Ok(Some(write)) => write,
                 Ok(None) => return Ok(may_have_written),
                 Err(error) => {
@@ -50,19 +50,19 @@ impl TaskQueue {
     }
 }
 
-/// Returns the write that makes `task` due, or `None` unless it is waiting and delayed.
+/// Returns the write that makes `job` due, or `None` unless it is waiting and delayed.
 async fn delay_ending_op(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
 ) -> Result<Option<MultiOp>, Error> {
-    let path = layout.task(task);
-    // The task may have been submitted, or may have failed, through another server.
+    let path = layout.job(job);
+    // The job may have been submitted, or may have failed, through another server.
     let synced = client.sync(layout.root());
     let read = bulk::get(client, &path);
     none_if_missing(synced.await)?;
     let Some((data, stat)) = none_if_missing(read.await)? else { return Ok(None) };
-    let Ok((mut head, payload)) = decode::<TaskHead>(&data) else { return Ok(None) };
+    let Ok((mut head, payload)) = decode::<JobHead>(&data) else { return Ok(None) };
     let is_changed = end_delay(&mut head, &stat, now(client));
     Ok(is_changed.then(|| MultiOp::set(path, encode(&head, &payload), stat.version)))
 }

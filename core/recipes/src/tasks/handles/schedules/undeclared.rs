@@ -109,7 +109,7 @@ fn check_undeclared(name: &str, record: &ScheduleRecord) -> Result<(), Error> {
     if !record.is_declared() {
         return Ok(());
     }
-    let task = record.head.task.options.needs.function();
+    let task = record.head.job.options.needs.task();
     Err(invalid_argument(format!(
         "schedule {name:?} is declared in the code of task {task:?}; change or delete the \
          declaration and restart the workers, or use another name"

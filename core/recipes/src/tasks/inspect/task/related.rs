@@ -1,4 +1,4 @@
-//! Describes the inputs of a task and the tasks that depend on it.
+//! Describes the inputs of a job and the jobs that depend on it.
 
 use bytes::Bytes;
 use serde::Serialize;
@@ -6,60 +6,60 @@ use serde::Serialize;
 use crate::tasks::inspect::excerpt::label;
 use crate::tasks::inspect::{BATCH, Inspector};
 use crate::tasks::model::state::JobState;
-use crate::tasks::model::task::{FoundTask, TaskState};
-use crate::tasks::record::TaskId;
+use crate::tasks::model::task::{FoundJob, Place};
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::links::Links;
 
 /// The maximum number of inputs, and of dependents, that are shown.
 const MAX_SHOWN: usize = 50;
-/// The maximum number of tasks under one parent znode that a search for dependents examines.
+/// The maximum number of jobs under one parent znode that a search for dependents examines.
 const MAX_EXAMINED: usize = 20_000;
 
-/// The place of a task in a workflow. A result stores no links, so a task that is done lists no
+/// The place of a job in a workflow. A result stores no links, so a job that is done lists no
 /// inputs, and its inputs do not list it as a dependent.
 #[derive(Debug, Serialize)]
 pub(in crate::tasks::inspect) struct Relations {
     input_count: usize,
     inputs_done: usize,
     /// The first inputs, starting with those that are not done.
-    inputs: Vec<RelatedTask>,
-    /// The task whose output the handler has returned.
-    forward: Option<RelatedTask>,
+    inputs: Vec<RelatedJob>,
+    /// The job whose output the handler has returned.
+    forward: Option<RelatedJob>,
     /// The newest dependents in each state.
-    dependents: Vec<RelatedTask>,
+    dependents: Vec<RelatedJob>,
     /// Whether there may be further dependents.
     has_more_dependents: bool,
     on_failure: String,
-    /// Whether the task has inputs, or had some before it was done.
+    /// Whether the job has inputs, or had some before it was done.
     has_inputs: bool,
 }
 
-/// A task that another one is linked to.
+/// A job that another one is linked to.
 #[derive(Debug, Default, Serialize)]
-pub struct RelatedTask {
+pub struct RelatedJob {
     id: String,
     #[serde(rename = "function")]
-    function: String,
-    /// The kind of record, or `None` if the task does not exist or the user may not read it.
+    task: String,
+    /// The kind of record, or `None` if the job does not exist or the user may not read it.
     state: Option<&'static str>,
     job_state: Option<JobState>,
 }
 
 struct DependentSearch {
-    found: Vec<RelatedTask>,
+    found: Vec<RelatedJob>,
     /// Whether the search has stopped early.
     has_more: bool,
 }
 
 impl Inspector<'_> {
-    pub(in crate::tasks::inspect) fn relations(&self, task: &FoundTask) -> Relations {
-        let links = &task.head.options.links;
+    pub(in crate::tasks::inspect) fn relations(&self, job: &FoundJob) -> Relations {
+        let links = &job.head.options.links;
         let (done, pending) = links
             .inputs()
             .into_iter()
             .partition::<Vec<_>, _>(|input| self.has_marker(&self.layout.result(&input.expand())));
-        let dependents = self.dependents(&task.id);
+        let dependents = self.dependents(&job.id);
         Relations {
             input_count: done.len() + pending.len(),
             inputs_done: done.len(),
@@ -73,42 +73,41 @@ impl Inspector<'_> {
             dependents: dependents.found,
             has_more_dependents: dependents.has_more,
             on_failure: label(links.on_failure()),
-            has_inputs: links.has_dependencies() || task.former_dependencies().next().is_some(),
+            has_inputs: links.has_dependencies() || job.former_dependencies().next().is_some(),
         }
     }
 
-    pub(in crate::tasks::inspect) fn describe_related(&self, task: &FoundTask) -> RelatedTask {
-        RelatedTask {
-            id: task.id.to_string(),
-            function: label(task.function()),
-            state: Some(task.place.as_str()),
-            job_state: Some(self.standing(task).state()),
+    pub(in crate::tasks::inspect) fn describe_related(&self, job: &FoundJob) -> RelatedJob {
+        RelatedJob {
+            id: job.id.to_string(),
+            task: label(job.task()),
+            state: Some(job.place.as_str()),
+            job_state: Some(self.standing(job).state()),
         }
     }
 
-    fn related(&self, task: CompactId) -> RelatedTask {
-        let id = task.expand();
+    fn related(&self, job: CompactId) -> RelatedJob {
+        let id = job.expand();
         match self.locate(&id) {
             Ok(found) => self.describe_related(&found),
-            Err(_) => RelatedTask { id: id.to_string(), ..RelatedTask::default() },
+            Err(_) => RelatedJob { id: id.to_string(), ..RelatedJob::default() },
         }
     }
 
-    /// Searches for the tasks that name `task`, because no index lists them.
-    fn dependents(&self, task: &TaskId) -> DependentSearch {
+    /// Searches for the jobs that name `job`, because no index lists them.
+    fn dependents(&self, job: &JobId) -> DependentSearch {
         let layout = &self.layout;
         let workers = self.all_children(&layout.assign()).unwrap_or_default().into_iter();
-        let parents = [(TaskState::Waiting, layout.tasks(), String::new())]
+        let parents = [(Place::Waiting, layout.jobs(), String::new())]
             .into_iter()
             .chain(
-                workers
-                    .map(|(worker, _)| (TaskState::Assigned, layout.assignments(&worker), worker)),
+                workers.map(|(worker, _)| (Place::Assigned, layout.assignments(&worker), worker)),
             )
-            .chain([(TaskState::Dead, layout.dead(), String::new())]);
+            .chain([(Place::Dead, layout.dead(), String::new())]);
 
         let mut found = Vec::new();
         let mut has_more = false;
-        let wanted = CompactId::of(task);
+        let wanted = CompactId::of(job);
         for (state, parent, worker) in parents {
             let mut after = None::<String>;
             let mut examined = 0;
@@ -120,8 +119,8 @@ impl Inspector<'_> {
                 examined += batch.len();
                 for (name, znode) in batch {
                     let znode = znode.filter(|znode| Links::may_be_in(&znode.data));
-                    let (Some(znode), Some(id)) = (znode, TaskId::parse(&name)) else { continue };
-                    let other = FoundTask::new(id, state, worker.clone(), znode.data, znode.stat);
+                    let (Some(znode), Some(id)) = (znode, JobId::parse(&name)) else { continue };
+                    let other = FoundJob::new(id, state, worker.clone(), znode.data, znode.stat);
                     if wanted.is_some_and(|wanted| other.dependencies().contains(&wanted)) {
                         if found.len() == MAX_SHOWN {
                             return DependentSearch { found, has_more: true };
@@ -136,7 +135,7 @@ impl Inspector<'_> {
     }
 }
 
-impl FoundTask {
+impl FoundJob {
     /// Returns the payload with a description in place of each `null` that stands for an input,
     /// and its size.
     pub(in crate::tasks::inspect) fn shown_payload(&self) -> Option<(Bytes, usize)> {

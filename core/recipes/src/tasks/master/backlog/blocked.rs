@@ -1,6 +1,6 @@
-//! Sets aside the tasks that wait for other tasks.
+//! Sets aside the jobs that wait for other jobs.
 //!
-//! The backlog keeps the records of the first such tasks, so that a step of a chain is assigned as
+//! The backlog keeps the records of the first such jobs, so that a step of a chain is assigned as
 //! soon as its input is done. The others are read again at that time.
 
 use std::collections::BTreeMap;
@@ -11,10 +11,10 @@ use super::{Backlog, Ready, Slot, Source, size};
 use crate::base::packed_map::PackedMap;
 use crate::tasks::record::compact::CompactId;
 
-/// The records of blocked tasks may take this fraction of the budget, in addition to it.
+/// The records of blocked jobs may take this fraction of the budget, in addition to it.
 const BUDGET_FRACTION: usize = 4;
 
-/// The cached records of blocked tasks, each with the time at which it was read.
+/// The cached records of blocked jobs, each with the time at which it was read.
 #[derive(Debug, Default)]
 pub(super) struct BlockedRecords {
     records: BTreeMap<CompactId, (Ready, Instant)>,
@@ -22,16 +22,16 @@ pub(super) struct BlockedRecords {
 }
 
 impl BlockedRecords {
-    pub(super) fn remove(&mut self, task: CompactId) -> Option<(Ready, Instant)> {
-        self.records.remove(&task).inspect(|(ready, _)| self.bytes -= size(ready))
+    pub(super) fn remove(&mut self, job: CompactId) -> Option<(Ready, Instant)> {
+        self.records.remove(&job).inspect(|(ready, _)| self.bytes -= size(ready))
     }
 
     pub(super) fn check_invariants(&self, slots: &PackedMap<CompactId, Slot>) {
         let mut bytes = 0;
-        for (task, (ready, _)) in &self.records {
+        for (job, (ready, _)) in &self.records {
             let is_blocked =
-                matches!(slots.get(*task), Some(Slot::Unread { source: Source::Block, .. }));
-            assert!(is_blocked, "{task:?} has a record among the blocked tasks");
+                matches!(slots.get(*job), Some(Slot::Unread { source: Source::Block, .. }));
+            assert!(is_blocked, "{job:?} has a record among the blocked tasks");
             bytes += size(ready);
         }
         assert_eq!(self.bytes, bytes, "the size of the blocked records");
@@ -39,12 +39,12 @@ impl BlockedRecords {
 }
 
 impl Backlog {
-    /// Sets aside a task that has just been read, until [`Backlog::unblock`] is called.
+    /// Sets aside a job that has just been read, until [`Backlog::unblock`] is called.
     pub(crate) fn block(&mut self, ready: Ready, now: Instant) {
         self.average_size = (self.average_size + size(&ready)) / 2;
-        let Some(task) = self.finish_read(&ready.task, ready.generation) else { return };
-        self.insert_unread(task, Source::Block);
-        self.unread.remove(task);
+        let Some(job) = self.finish_read(&ready.job, ready.generation) else { return };
+        self.insert_unread(job, Source::Block);
+        self.unread.remove(job);
         // A delay depends on the servers' clock, which may have been set by then.
         let is_delayed = ready.due_time.is_some() || !ready.due_in.is_zero();
         if !is_delayed
@@ -53,14 +53,14 @@ impl Backlog {
         {
             self.blocked.bytes += size(&ready);
             let ready = Ready { generation: self.generation.into(), ..ready };
-            self.blocked.records.insert(task, (ready, now));
+            self.blocked.records.insert(job, (ready, now));
         }
     }
 
-    /// Ends the wait of a blocked task. If its record is cached, returns it as if it had been read
-    /// now, and the caller must pass it on like any read. Otherwise, the task is read again.
-    pub(crate) fn unblock(&mut self, task: CompactId, now: Instant) -> Option<Ready> {
-        if let Some((ready, read_at)) = self.blocked.remove(task) {
+    /// Ends the wait of a blocked job. If its record is cached, returns it as if it had been read
+    /// now, and the caller must pass it on like any read. Otherwise, the job is read again.
+    pub(crate) fn unblock(&mut self, job: CompactId, now: Instant) -> Option<Ready> {
+        if let Some((ready, read_at)) = self.blocked.remove(job) {
             let elapsed = now.saturating_duration_since(read_at);
             return Some(Ready {
                 age: ready.age + elapsed,
@@ -68,8 +68,8 @@ impl Backlog {
                 ..ready
             });
         }
-        if let Some(Slot::Unread { source: Source::Block, .. }) = self.slots.get(task) {
-            self.insert_unread(task, Source::Block);
+        if let Some(Slot::Unread { source: Source::Block, .. }) = self.slots.get(job) {
+            self.insert_unread(job, Source::Block);
         }
         None
     }

@@ -1,9 +1,9 @@
-//! Decides which task records the backlog keeps in memory, and which it reads next.
+//! Decides which job records the backlog keeps in memory, and which it reads next.
 //!
 //! A lane can use the whole budget while the others do not need it. Once the budget is exceeded,
 //! each lane is cut back to an equal share. A lane may always read ahead by half of its share, so a
 //! lane whose workers are busy cannot keep the other lanes out of the cache. Within a lane, the
-//! tasks that start next are never evicted, so a blocked limit key cannot delay the other keys.
+//! jobs that start next are never evicted, so a blocked limit key cannot delay the other keys.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -13,12 +13,12 @@ use rustc_hash::FxHashSet;
 use super::lanes::LaneIndex;
 use super::ready::HEADER_BYTES;
 use super::{Backlog, Metadata, Ready, size};
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
 
-/// The maximum number of tasks by which a lane reads ahead.
+/// The maximum number of jobs by which a lane reads ahead.
 const READ_AHEAD: usize = 2_048;
-/// The number of tasks that are checked when one has come up earlier than predicted.
+/// The number of jobs that are checked when one has come up earlier than predicted.
 const SHORT_READ_AHEAD: usize = 128;
 
 /// The cached records of one lane.
@@ -33,12 +33,12 @@ pub(super) struct Records {
 }
 
 impl Records {
-    pub(super) fn get(&self, task: CompactId) -> Option<&Ready> {
-        self.cached.get(&task)
+    pub(super) fn get(&self, job: CompactId) -> Option<&Ready> {
+        self.cached.get(&job)
     }
 
-    pub(super) fn remove(&mut self, task: CompactId) -> Option<Ready> {
-        self.cached.remove(&task).inspect(|ready| self.bytes -= size(ready))
+    pub(super) fn remove(&mut self, job: CompactId) -> Option<Ready> {
+        self.cached.remove(&job).inspect(|ready| self.bytes -= size(ready))
     }
 
     pub(super) fn on_order_changed(&mut self) {
@@ -49,10 +49,10 @@ impl Records {
     fn evict_beyond(&mut self, max_bytes: usize, needed: &FxHashSet<CompactId>) {
         let mut kept = Vec::new();
         while self.bytes > max_bytes
-            && let Some((task, ready)) = self.cached.pop_last()
+            && let Some((job, ready)) = self.cached.pop_last()
         {
-            if needed.contains(&task) {
-                kept.push((task, ready));
+            if needed.contains(&job) {
+                kept.push((job, ready));
             } else {
                 self.bytes -= size(&ready);
             }
@@ -63,25 +63,25 @@ impl Records {
 }
 
 impl Backlog {
-    /// Caches the record of a task that is in the lane at `index`.
-    pub(super) fn cache(&mut self, index: LaneIndex, task: CompactId, ready: Ready) {
+    /// Caches the record of a job that is in the lane at `index`.
+    pub(super) fn cache(&mut self, index: LaneIndex, job: CompactId, ready: Ready) {
         let lane = &mut self.lanes[index];
         let added = size(&ready);
-        // Tasks that no worker can run must leave room for the others.
+        // Jobs that no worker can run must leave room for the others.
         if lane.groups.is_empty() && self.bytes + added > self.budget / 4 {
             return;
         }
-        let replaced = lane.records.cached.insert(task, ready).as_ref().map_or(0, size);
+        let replaced = lane.records.cached.insert(job, ready).as_ref().map_or(0, size);
         lane.records.bytes = lane.records.bytes + added - replaced;
         self.bytes = self.bytes + added - replaced;
     }
 
-    /// Notes the task after a limited one that is being taken. Its queue may now close, so the lane
+    /// Notes the job after a limited one that is being taken. Its queue may now close, so the lane
     /// would not read ahead for it, and lower priorities would overtake it when the queue opens.
     pub(super) fn expect_successor(
         &mut self,
         index: LaneIndex,
-        task: CompactId,
+        job: CompactId,
         metadata: &Metadata,
     ) {
         if self.may_refill
@@ -89,17 +89,17 @@ impl Backlog {
             && let Some(pair) = metadata.pair
         {
             let id = self.limit_keys.queue_for(index, metadata);
-            let [_, successor] = self.lanes[index].queue(id).neighbors(pair, task);
+            let [_, successor] = self.lanes[index].queue(id).neighbors(pair, job);
             self.needed_next.extend(successor);
         }
     }
 
-    /// Returns the tasks to read next, with their generations, and counts them as in flight.
+    /// Returns the jobs to read next, with their generations, and counts them as in flight.
     ///
-    /// Evicted tasks at the front of a lane come first. Unread tasks follow, as long as the
+    /// Evicted jobs at the front of a lane come first. Unread jobs follow, as long as the
     /// expected size of all reads in flight stays within `max_bytes`. One record may exceed that
     /// limit, unless the limit is 0.
-    pub(crate) fn next_reads(&mut self, max_bytes: usize) -> Vec<(TaskId, u64)> {
+    pub(crate) fn next_reads(&mut self, max_bytes: usize) -> Vec<(JobId, u64)> {
         let share = self.budget / self.lanes.served.len().max(1);
         if self.bytes > self.budget {
             self.evict(share);
@@ -114,34 +114,34 @@ impl Backlog {
             }
         }
 
-        for task in std::mem::take(&mut self.needed_next) {
-            let waiting = self.metadata(task).filter(|metadata| metadata.pair.is_some());
+        for job in std::mem::take(&mut self.needed_next) {
+            let waiting = self.metadata(job).filter(|metadata| metadata.pair.is_some());
             let lane = waiting.and_then(|metadata| self.lanes.served.get(&metadata.profile.lane));
             if let Some(index) = lane.copied()
                 && self.bytes_in_flight < self.budget / 2
             {
-                self.read_if_missing(index, task, &mut wanted);
+                self.read_if_missing(index, job, &mut wanted);
             }
         }
 
         while self.reading.len() < self.window
             && self.bytes_in_flight + self.average_size.min(max_bytes).max(1) <= max_bytes
         {
-            let Some(task) = self.pop_unread() else { break };
-            self.begin_read(task, &mut wanted);
+            let Some(job) = self.pop_unread() else { break };
+            self.begin_read(job, &mut wanted);
         }
         wanted
     }
 
-    /// Counts a task as in flight and adds it to `wanted`, unless it is being read already.
-    fn begin_read(&mut self, task: CompactId, wanted: &mut Vec<(TaskId, u64)>) -> bool {
-        let Some(slot) = self.slots.get(task) else { return false };
-        let Entry::Vacant(entry) = self.reading.entry((task, slot.generation())) else {
+    /// Counts a job as in flight and adds it to `wanted`, unless it is being read already.
+    fn begin_read(&mut self, job: CompactId, wanted: &mut Vec<(JobId, u64)>) -> bool {
+        let Some(slot) = self.slots.get(job) else { return false };
+        let Entry::Vacant(entry) = self.reading.entry((job, slot.generation())) else {
             return false;
         };
         let size = slot.metadata().map_or(self.average_size, Metadata::size);
         self.bytes_in_flight += *entry.insert(size);
-        wanted.push((task.expand(), slot.generation()));
+        wanted.push((job.expand(), slot.generation()));
         true
     }
 
@@ -150,7 +150,7 @@ impl Backlog {
         for index in self.lanes.find_served(|lane| lane.records.bytes > share) {
             let mut needed = FxHashSet::from_iter(self.upcoming(index, READ_AHEAD, share / 2));
             let lane = &mut self.lanes[index];
-            needed.extend(lane.age().map(|age| age.task));
+            needed.extend(lane.age().map(|age| age.job));
             self.bytes -= lane.records.bytes;
             lane.records.evict_beyond(share - share / 8, &needed);
             self.bytes += lane.records.bytes;
@@ -158,30 +158,30 @@ impl Backlog {
         }
     }
 
-    /// Returns a lane's first task, and the following ones within `max_len` and `max_bytes`.
+    /// Returns a lane's first job, and the following ones within `max_len` and `max_bytes`.
     fn upcoming(&mut self, index: LaneIndex, max_len: usize, max_bytes: usize) -> Vec<CompactId> {
         let max_len = (max_bytes / HEADER_BYTES).clamp(1, max_len);
-        let mut tasks = Vec::new();
+        let mut jobs = Vec::new();
         let mut bytes = 0;
         for rank in self.lanes[index].upcoming(max_len, &self.ring) {
-            bytes += self.metadata(rank.task).map_or(0, Metadata::size);
-            if bytes > max_bytes && !tasks.is_empty() {
+            bytes += self.metadata(rank.job).map_or(0, Metadata::size);
+            if bytes > max_bytes && !jobs.is_empty() {
                 break;
             }
-            tasks.push(rank.task);
+            jobs.push(rank.job);
         }
-        tasks
+        jobs
     }
 
     /// Starts to read the missing records that a lane needs next. Even if the cache is full, these
-    /// include its first task and its longest-waiting one.
-    fn refill(&mut self, index: LaneIndex, share: usize, wanted: &mut Vec<(TaskId, u64)>) {
+    /// include its first job and its longest-waiting one.
+    fn refill(&mut self, index: LaneIndex, share: usize, wanted: &mut Vec<(JobId, u64)>) {
         let lane = &mut self.lanes[index];
         let Some(age) = lane.age() else { return };
-        let Some(first) = lane.first(&self.ring).first().map(|rank| rank.task) else { return };
+        let Some(first) = lane.first(&self.ring).first().map(|rank| rank.job) else { return };
         let is_due = lane.records.changes_until_refill == 0;
         let is_surprise = self.read_if_missing(index, first, wanted);
-        self.read_if_missing(index, age.task, wanted);
+        self.read_if_missing(index, age.job, wanted);
         if !(is_due || is_surprise) || self.reading.len() >= self.window {
             return;
         }
@@ -200,7 +200,7 @@ impl Backlog {
         }
 
         if is_due {
-            // A task that joins the candidates at the front of the lane must be read at once.
+            // A job that joins the candidates at the front of the lane must be read at once.
             let lane = &mut self.lanes[index];
             lane.records.changes_until_refill = 1 + covered.saturating_sub(lane.id.lookahead()) / 2;
         }
@@ -209,11 +209,11 @@ impl Backlog {
     fn read_if_missing(
         &mut self,
         index: LaneIndex,
-        task: CompactId,
-        wanted: &mut Vec<(TaskId, u64)>,
+        job: CompactId,
+        wanted: &mut Vec<(JobId, u64)>,
     ) -> bool {
         self.reading.len() < self.window
-            && self.lanes[index].records.get(task).is_none()
-            && self.begin_read(task, wanted)
+            && self.lanes[index].records.get(job).is_none()
+            && self.begin_read(job, wanted)
     }
 }

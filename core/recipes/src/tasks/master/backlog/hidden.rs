@@ -1,9 +1,9 @@
-//! Finds the waiting tasks that were created with an ACL that hides them from this client.
+//! Finds the waiting jobs that were created with an ACL that hides them from this client.
 //!
 //! A server sends no event for a znode that the client may not read, and none when an ACL changes.
 //! The `cversion` of `tasks` counts all creations and deletions, however. If it advances by more
-//! than the events account for, the tasks are listed again. The backlog then retries its read of
-//! each hidden task until the ACL allows it.
+//! than the events account for, the jobs are listed again. The backlog then retries its read of
+//! each hidden job until the ACL allows it.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -25,7 +25,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 const MAX_RECENT: usize = 1_024;
 
 /// Compares the changes to `tasks` with the events that a watch has reported.
-pub(crate) struct HiddenTasks {
+pub(crate) struct HiddenJobs {
     client: Client,
     parent: String,
     /// The `cversion` that the listings and the events account for.
@@ -35,24 +35,24 @@ pub(crate) struct HiddenTasks {
     request: BoxFuture<'static, HiddenReply>,
 }
 
-/// The reply to a request of [`HiddenTasks`].
+/// The reply to a request of [`HiddenJobs`].
 pub(crate) enum HiddenReply {
     Stat(Option<Stat>),
     /// A page of the listing that makes up for this number of missed events.
     Page(i32, Box<Listing>, Result<Option<Vec<CompactId>>, Error>),
 }
 
-impl HiddenTasks {
-    /// Reads the `cversion`. The caller must then discard its queued events and list the tasks.
-    pub(crate) async fn start(client: &Client, layout: &Layout) -> Result<HiddenTasks, Error> {
+impl HiddenJobs {
+    /// Reads the `cversion`. The caller must then discard its queued events and list the jobs.
+    pub(crate) async fn start(client: &Client, layout: &Layout) -> Result<HiddenJobs, Error> {
         let client = client.clone();
-        let parent = layout.tasks();
+        let parent = layout.jobs();
         let expected = client.exists(&parent).await?.unwrap_or_default().cversion;
         let request = read_stat(&client, &parent);
-        Ok(HiddenTasks { client, parent, expected, recent: VecDeque::new(), request })
+        Ok(HiddenJobs { client, parent, expected, recent: VecDeque::new(), request })
     }
 
-    /// Counts the event of a waiting task.
+    /// Counts the event of a waiting job.
     pub(crate) fn on_event(&mut self, event: &WatchEvent) {
         if matches!(event.kind, EventKind::Created | EventKind::Deleted) {
             self.expected = self.expected.wrapping_add(1);
@@ -70,13 +70,13 @@ impl HiddenTasks {
         stat.cversion.wrapping_sub(self.expected).wrapping_add(later as i32)
     }
 
-    /// Waits for a reply, which the caller must pass to [`HiddenTasks::apply`] after it has handled
+    /// Waits for a reply, which the caller must pass to [`HiddenJobs::apply`] after it has handled
     /// its queued events. This method is cancel safe.
     pub(crate) async fn next(&mut self) -> HiddenReply {
         (&mut self.request).await
     }
 
-    /// Adds the tasks that `backlog` lacks, and prepares the next request.
+    /// Adds the jobs that `backlog` lacks, and prepares the next request.
     pub(crate) fn apply(&mut self, reply: HiddenReply, backlog: &mut Backlog) {
         let listing = match reply {
             HiddenReply::Stat(Some(stat)) => match self.count_missed(&stat) {
@@ -85,10 +85,10 @@ impl HiddenTasks {
                 }
                 _ => None,
             },
-            HiddenReply::Page(missed, listing, Ok(Some(tasks))) => {
-                for task in tasks {
-                    if !backlog.slots.contains(task) {
-                        backlog.insert_unread(task, Source::Listing);
+            HiddenReply::Page(missed, listing, Ok(Some(jobs))) => {
+                for job in jobs {
+                    if !backlog.slots.contains(job) {
+                        backlog.insert_unread(job, Source::Listing);
                     }
                 }
                 Some((missed, listing))

@@ -13,36 +13,36 @@ impl Backlog {
         }
         self.lanes.check_invariants();
         self.limit_keys.check_invariants(&self.lanes);
-        self.ring.check_invariants(self.read_tasks().map(|(_, metadata)| metadata));
-        self.profiles.check_invariants(self.read_tasks().count());
+        self.ring.check_invariants(self.read_jobs().map(|(_, metadata)| metadata));
+        self.profiles.check_invariants(self.read_jobs().count());
         self.blocked.check_invariants(&self.slots);
         self.check_reads();
-        self.check_due_tasks();
+        self.check_due_jobs();
         self.check_timers();
     }
 
-    fn read_tasks(&self) -> impl Iterator<Item = (CompactId, &Metadata)> {
-        self.slots.iter().filter_map(|(task, slot)| Some((*task, slot.metadata()?)))
+    fn read_jobs(&self) -> impl Iterator<Item = (CompactId, &Metadata)> {
+        self.slots.iter().filter_map(|(job, slot)| Some((*job, slot.metadata()?)))
     }
 
-    /// Checks that no task waits for a read that will never be sent.
+    /// Checks that no job waits for a read that will never be sent.
     fn check_reads(&self) {
         let mut first_reads = 0;
-        for (task, slot) in self.slots.iter() {
+        for (job, slot) in self.slots.iter() {
             if matches!(slot, Slot::Unread { source, .. } if source.is_first_read()) {
                 first_reads += 1;
-                let is_scheduled = self.unread.contains(*task)
-                    || self.listed.as_ref().is_some_and(|listed| listed.tasks.contains(*task))
-                    || self.reading.contains_key(&(*task, slot.generation()));
-                assert!(is_scheduled, "no read is scheduled for {task:?}");
+                let is_scheduled = self.unread.contains(*job)
+                    || self.listed.as_ref().is_some_and(|listed| listed.jobs.contains(*job))
+                    || self.reading.contains_key(&(*job, slot.generation()));
+                assert!(is_scheduled, "no read is scheduled for {job:?}");
             }
         }
         assert_eq!(self.rounds.unread(), first_reads, "the number of unread tasks");
 
-        let listed = self.listed.iter().flat_map(|listed| listed.tasks.keys());
-        for task in self.unread.keys().chain(listed) {
-            let is_unread = matches!(self.slots.get(task), Some(Slot::Unread { .. }));
-            assert!(is_unread, "{task:?} is listed as unread");
+        let listed = self.listed.iter().flat_map(|listed| listed.jobs.keys());
+        for job in self.unread.keys().chain(listed) {
+            let is_unread = matches!(self.slots.get(job), Some(Slot::Unread { .. }));
+            assert!(is_unread, "{job:?} is listed as unread");
         }
         assert_eq!(
             self.bytes_in_flight,
@@ -51,28 +51,25 @@ impl Backlog {
         );
     }
 
-    /// Checks that the lanes hold exactly the tasks that have a pair, and cache no other record.
-    fn check_due_tasks(&self) {
+    /// Checks that the lanes hold exactly the jobs that have a pair, and cache no other record.
+    fn check_due_jobs(&self) {
         let mut due = 0;
         let mut cached_bytes = 0;
-        for (task, metadata) in self.read_tasks() {
+        for (job, metadata) in self.read_jobs() {
             let Some(pair) = metadata.pair else { continue };
             let index = self.lanes.find(&metadata.profile.lane).expect("a due task has a lane");
             let id = self.limit_keys.find(index, metadata).expect("a due task has a queue");
             let lane = &self.lanes[index];
             let queue = lane.queue(id);
 
-            assert!(!metadata.has_expired, "{task:?} is in its lane after its start deadline");
+            assert!(!metadata.has_expired, "{job:?} is in its lane after its start deadline");
+            assert!(queue.ages.contains(Age { since: metadata.since, job }), "{job:?} has no age");
             assert!(
-                queue.ages.contains(Age { since: metadata.since, task }),
-                "{task:?} has no age"
-            );
-            assert!(
-                queue.line(pair).is_some_and(|line| line.contains(task)),
-                "{task:?} is not in its line"
+                queue.line(pair).is_some_and(|line| line.contains(job)),
+                "{job:?} is not in its line"
             );
             due += 1;
-            cached_bytes += lane.records.get(task).map_or(0, super::size);
+            cached_bytes += lane.records.get(job).map_or(0, super::size);
         }
 
         let lanes = || self.lanes.iter().map(|(_, lane)| lane);
@@ -85,19 +82,19 @@ impl Backlog {
         assert_eq!(self.bytes, cached_bytes, "the size of the cache");
     }
 
-    /// Checks that each timer is stored under the time by which its task would remove it.
+    /// Checks that each timer is stored under the time by which its job would remove it.
     fn check_timers(&self) {
-        for (due, task) in self.delayed.timers() {
-            let waiting = self.metadata(task).filter(|metadata| metadata.pair.is_none());
-            assert_eq!(waiting.map(|metadata| metadata.queued), Some(due), "the delay of {task:?}");
+        for (due, job) in self.delayed.timers() {
+            let waiting = self.metadata(job).filter(|metadata| metadata.pair.is_none());
+            assert_eq!(waiting.map(|metadata| metadata.queued), Some(due), "the delay of {job:?}");
         }
-        for (expires, task) in self.expiring.keys() {
-            let stored = self.metadata(task).map(|metadata| metadata.expires);
-            assert_eq!(stored, Some(expires), "the start deadline of {task:?}");
+        for (expires, job) in self.expiring.keys() {
+            let stored = self.metadata(job).map(|metadata| metadata.expires);
+            assert_eq!(stored, Some(expires), "the start deadline of {job:?}");
         }
-        for (task, metadata) in self.read_tasks() {
+        for (job, metadata) in self.read_jobs() {
             if metadata.pair.is_some() && metadata.expires != Moment::NEVER {
-                assert!(self.expiring.contains((metadata.expires, task)), "{task:?} never expires");
+                assert!(self.expiring.contains((metadata.expires, job)), "{job:?} never expires");
             }
         }
     }

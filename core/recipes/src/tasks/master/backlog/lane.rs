@@ -1,7 +1,7 @@
-//! The due tasks of one kind with the same needs, in the order of the ring and of their waits.
+//! The due jobs of one kind with the same needs, in the order of the ring and of their waits.
 //!
 //! A lane merges its open [queues](super::queue). A closed queue drops out of its indexes, so it
-//! adds nothing to the cost of choosing the next task. The tasks of a lane without fairness keys
+//! adds nothing to the cost of choosing the next job. The jobs of a lane without fairness keys
 //! form one pair for each priority, which puts them in the order of their IDs.
 
 use std::cmp::Reverse;
@@ -12,16 +12,16 @@ use rustc_hash::FxHashMap;
 use super::cache::Records;
 use super::promotion::{Age, Count};
 use super::queue::{Heads, Queue, QueueId, Rank, UNLIMITED};
-use super::ring::{PairId, Place, Ring};
+use super::ring::{ListedPlace, PairId, Ring};
 use super::{LaneId, Slot};
 use crate::base::packed_map::PackedMap;
 use crate::tasks::record::compact::CompactId;
 
-/// One of the longest-waiting tasks of a lane.
+/// One of the longest-waiting jobs of a lane.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Waiter {
     pub(super) age: Age,
-    /// The total of the lane's count from which the task can be promoted.
+    /// The total of the lane's count from which the job can be promoted.
     pub(super) overdue_at: u64,
 }
 
@@ -30,7 +30,7 @@ pub(super) struct Lane {
     pub(super) id: LaneId,
     /// The positions of the ability lists that can run the lane. Empty unless it is served.
     pub(super) groups: Vec<usize>,
-    /// The number of tasks in all queues.
+    /// The number of jobs in all queues.
     pub(super) len: usize,
     pub(super) records: Records,
     /// The assignments for which the lane was eligible.
@@ -38,8 +38,8 @@ pub(super) struct Lane {
     queues: FxHashMap<QueueId, Box<Queue>>,
     heads: Heads,
     /// For each open queue, a place that none of its unshown lines precedes.
-    unshown: PackedMap<(Place, QueueId)>,
-    /// The longest-waiting task of each open queue.
+    unshown: PackedMap<(ListedPlace, QueueId)>,
+    /// The longest-waiting job of each open queue.
     ages: PackedMap<(Age, QueueId)>,
     /// The results of the methods of these names, or empty if the lane has changed since.
     first: Vec<Rank>,
@@ -63,7 +63,7 @@ impl Lane {
         }
     }
 
-    /// Returns `true` if the limits allow one of the lane's tasks to start.
+    /// Returns `true` if the limits allow one of the lane's jobs to start.
     pub(super) fn is_open(&self) -> bool {
         !self.ages.is_empty()
     }
@@ -76,7 +76,7 @@ impl Lane {
         &self.queues[&id]
     }
 
-    /// Changes a queue, which exists for as long as it has tasks.
+    /// Changes a queue, which exists for as long as it has jobs.
     pub(super) fn change<T>(
         &mut self,
         id: QueueId,
@@ -124,7 +124,7 @@ impl Lane {
 
     /// Returns the first pair in an open queue, or the one after the `previous` result. All open
     /// queues then show their lines of that pair, and its first head is in one of them.
-    fn next_pair(&mut self, previous: Option<Place>, ring: &Ring) -> Option<Place> {
+    fn next_pair(&mut self, previous: Option<ListedPlace>, ring: &Ring) -> Option<ListedPlace> {
         loop {
             let next = self.heads.next(previous, ring);
             if let Some((bound, id)) = self.unshown.first_key()
@@ -143,8 +143,8 @@ impl Lane {
         }
     }
 
-    /// Returns the tasks of a pair from [`Lane::next_pair`], oldest first.
-    fn tasks_of(
+    /// Returns the jobs of a pair from [`Lane::next_pair`], oldest first.
+    fn jobs_of(
         &self,
         pair: PairId,
     ) -> Merge<CompactId, impl Iterator<Item = (CompactId, QueueId)>> {
@@ -152,7 +152,7 @@ impl Lane {
         Merge::new(heads.filter(|(_, id)| self.queue(*id).is_open()))
     }
 
-    /// Returns the tasks that can be assigned next without a promotion, in order.
+    /// Returns the jobs that can be assigned next without a promotion, in order.
     pub(super) fn first(&mut self, ring: &Ring) -> &[Rank] {
         // An assignment from another lane can have moved a pair.
         let has_moved = |rank: &Rank| ring.place(rank.place.pair) != rank.place;
@@ -169,9 +169,9 @@ impl Lane {
         let max_len = self.id.lookahead();
         if max_len == 1 {
             if let Some(place) = self.next_pair(None, ring)
-                && let Some(task) = self.heads.get(place.pair).and_then(PackedMap::first_key)
+                && let Some(job) = self.heads.get(place.pair).and_then(PackedMap::first_key)
             {
-                self.first.push(Rank { place, task });
+                self.first.push(Rank { place, job });
             }
             return;
         }
@@ -180,11 +180,11 @@ impl Lane {
         while first.len() < max_len
             && let Some(place) = self.next_pair(first.last().map(|rank| rank.place), ring)
         {
-            let mut tasks = self.tasks_of(place.pair);
+            let mut jobs = self.jobs_of(place.pair);
             while first.len() < max_len
-                && let Some((task, _)) = tasks.next(|id| self.queue(id).shown.get(place.pair))
+                && let Some((job, _)) = jobs.next(|id| self.queue(id).shown.get(place.pair))
             {
-                first.push(Rank { place, task });
+                first.push(Rank { place, job });
             }
         }
         self.first = first;
@@ -195,13 +195,13 @@ impl Lane {
         self.ages.first_key().map(|(age, _)| age)
     }
 
-    /// Returns the tasks that can be promoted next, in order.
+    /// Returns the jobs that can be promoted next, in order.
     pub(super) fn longest_waiting(&mut self, slots: &PackedMap<CompactId, Slot>) -> &[Waiter] {
         if self.longest_waiting.is_empty() {
             let mut ages = Merge::new(self.ages.keys());
             while self.longest_waiting.len() < self.id.lookahead()
                 && let Some((age, id)) = ages.next(|id| Some(&self.queues[&id].ages))
-                && let Some(metadata) = slots.get(age.task).and_then(Slot::metadata)
+                && let Some(metadata) = slots.get(age.job).and_then(Slot::metadata)
             {
                 let missing = self.queues[&id].count_within(self.count).missing_for(metadata);
                 self.longest_waiting.push(Waiter { age, overdue_at: self.count.total + missing });
@@ -229,18 +229,18 @@ impl Lane {
         let mut quotas = FxHashMap::default();
         for places in places.chunk_by(|one, next| one.priority == next.priority) {
             let mut turns: VecDeque<_> =
-                places.iter().map(|place| (*place, Box::new(self.tasks_of(place.pair)))).collect();
+                places.iter().map(|place| (*place, Box::new(self.jobs_of(place.pair)))).collect();
             while upcoming.len() < max_len
-                && let Some((place, mut tasks)) = turns.pop_front()
+                && let Some((place, mut jobs)) = turns.pop_front()
             {
                 let line = |id| self.queue(id).shown.get(place.pair).filter(|_| quotas[&id] > 0);
-                let Some((task, id)) = tasks.next(line) else { continue };
+                let Some((job, id)) = jobs.next(line) else { continue };
                 let left = quotas.entry(id).or_insert_with(|| quota(self.queue(id)));
                 if *left > 0 {
                     *left -= 1;
-                    upcoming.push(Rank { place, task });
+                    upcoming.push(Rank { place, job });
                 }
-                turns.push_back((place, tasks));
+                turns.push_back((place, jobs));
             }
         }
         upcoming
@@ -257,17 +257,17 @@ impl Lane {
         let mut ages = BTreeSet::new();
         let mut unshown = BTreeSet::new();
         for (&id, queue) in &self.queues {
-            let mut tasks = queue.unshown.checked_task_count();
+            let mut jobs = queue.unshown.checked_job_count();
             for (pair, line) in queue.shown.iter() {
                 let head = line.first_key().and_then(|head| self.heads.get(*pair)?.get(head));
                 assert_eq!(head, Some(&id), "the head of a shown line");
-                tasks += line.len();
+                jobs += line.len();
                 heads += 1;
             }
-            assert!(tasks > 0, "queue {id} is empty");
-            assert_eq!(queue.ages.len(), tasks, "the ages of queue {id}");
+            assert!(jobs > 0, "queue {id} is empty");
+            assert_eq!(queue.ages.len(), jobs, "the ages of queue {id}");
 
-            len += tasks;
+            len += jobs;
             if queue.is_open() {
                 ages.extend(queue.ages.first_key().map(|age| (age, id)));
                 unshown.extend(queue.unshown.lower_bound().map(|place| (place, id)));
@@ -275,7 +275,7 @@ impl Lane {
         }
 
         assert_eq!(self.len, len, "the length of a lane");
-        assert_eq!(self.heads.checked_task_count(), heads, "the heads of a lane");
+        assert_eq!(self.heads.checked_job_count(), heads, "the heads of a lane");
         assert!(self.ages.keys().eq(ages), "the ages of a lane differ from its open queues");
         assert!(
             self.unshown.keys().eq(unshown),

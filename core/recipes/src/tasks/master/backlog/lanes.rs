@@ -1,7 +1,7 @@
-//! The lanes of a backlog, each of which holds the due tasks of one kind with the same needs.
+//! The lanes of a backlog, each of which holds the due jobs of one kind with the same needs.
 //!
-//! Lanes that no worker can run, and those of paused functions, are stored separately, so they add
-//! nothing to the cost of choosing the next task.
+//! Lanes that no worker can run, and those of paused tasks, are stored separately, so they add
+//! nothing to the cost of choosing the next job.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
@@ -13,26 +13,26 @@ use rustc_hash::FxBuildHasher;
 use super::Ready;
 use super::lane::Lane;
 use super::queue::{Heads, Queue, QueueId};
-use crate::tasks::model::isolation::TaskKind;
+use crate::tasks::model::isolation::JobKind;
 use crate::tasks::record::needs::Needs;
 
-/// The maximum number of tasks at the front of a lane of retries that are considered for a free
+/// The maximum number of jobs at the front of a lane of retries that are considered for a free
 /// worker. Each retry avoids different workers, so one that waits must not block the next.
 const RETRY_LOOKAHEAD: usize = 32;
 
-/// The properties that the tasks of one lane share. They exclude the workers that a task avoids,
+/// The properties that the jobs of one lane share. They exclude the workers that a job avoids,
 /// because every pass visits every lane.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LaneKey {
     /// A hash of `needs`, which decides most comparisons without reading a string.
     pub(super) hash: u64,
     pub(crate) needs: Needs,
-    /// Whether the tasks have a limit that the owner of the backlog cannot enforce.
+    /// Whether the jobs have a limit that the owner of the backlog cannot enforce.
     pub(super) needs_master: bool,
-    pub(crate) kind: TaskKind,
-    /// Whether the tasks need a process of their own. They must not hold up those that can share.
+    pub(crate) kind: JobKind,
+    /// Whether the jobs need a process of their own. They must not hold up those that can share.
     pub(crate) needs_own_process: bool,
-    /// Whether the tasks have fairness keys.
+    /// Whether the jobs have fairness keys.
     pub(crate) is_fair: bool,
 }
 
@@ -42,31 +42,31 @@ impl LaneKey {
             hash: FxBuildHasher.hash_one(head.options.needs.as_slice()),
             needs: head.options.needs.clone(),
             needs_master: head.options.key_limit.is_some() && limit.is_none(),
-            kind: TaskKind::of(head),
+            kind: JobKind::of(head),
             needs_own_process: head.needs_own_process(),
             is_fair: !head.options.fairness_key.is_empty(),
         }
     }
 
-    /// Returns `true` if a worker with these abilities may receive the lane's tasks.
+    /// Returns `true` if a worker with these abilities may receive the lane's jobs.
     pub(crate) fn accepts(&self, abilities: &[String]) -> bool {
         !self.needs_master && self.needs.are_met_by(abilities)
     }
 
-    /// Returns `true` if the lane's tasks may avoid some workers.
+    /// Returns `true` if the lane's jobs may avoid some workers.
     pub(crate) fn is_retry(&self) -> bool {
-        self.kind != TaskKind::New
+        self.kind != JobKind::New
     }
 
     pub(crate) fn is_isolated(&self) -> bool {
-        self.kind == TaskKind::Isolated
+        self.kind == JobKind::Isolated
     }
 
-    /// Returns the number of tasks at the front of the lane that can be assigned next.
+    /// Returns the number of jobs at the front of the lane that can be assigned next.
     pub(super) fn lookahead(&self) -> usize {
         match self.kind {
-            TaskKind::Retry | TaskKind::Suspect => RETRY_LOOKAHEAD,
-            TaskKind::New | TaskKind::Isolated => 1,
+            JobKind::Retry | JobKind::Suspect => RETRY_LOOKAHEAD,
+            JobKind::New | JobKind::Isolated => 1,
         }
     }
 }
@@ -84,14 +84,14 @@ pub(crate) type AbilitySets = BTreeSet<Vec<String>>;
 pub(super) struct Lanes {
     all: Vec<Option<Box<Lane>>>,
     vacant: Vec<LaneIndex>,
-    /// The lanes that at least one worker can run, unless their function is held.
+    /// The lanes that at least one worker can run, unless their task is held.
     pub(super) served: BTreeMap<LaneId, LaneIndex>,
     pub(super) unserved: BTreeMap<LaneId, LaneIndex>,
     pub(super) abilities: AbilitySets,
     /// The open lanes of each ability list, except those of isolated attempts.
     by_group: Vec<BTreeSet<LaneIndex>>,
     isolated: BTreeSet<LaneIndex>,
-    /// The functions whose tasks must not be assigned.
+    /// The tasks whose jobs must not be assigned.
     held: BTreeSet<String>,
 }
 
@@ -144,7 +144,7 @@ impl Lanes {
             self.all.push(None);
             self.all.len() - 1
         });
-        let is_held = self.held.contains(id.needs.function());
+        let is_held = self.held.contains(id.needs.task());
         let groups = if is_held { Vec::new() } else { groups_of(id, &self.abilities) };
         let lanes = if groups.is_empty() { &mut self.unserved } else { &mut self.served };
         lanes.insert(Arc::clone(id), index);
@@ -207,7 +207,7 @@ impl Lanes {
         self.served.values().copied().filter(|index| is_wanted(&self[*index])).collect()
     }
 
-    /// Sets the abilities of the workers and the functions that are held. Evicts the payloads of
+    /// Sets the abilities of the workers and the tasks that are held. Evicts the payloads of
     /// the lanes that are no longer served, and returns their size in bytes.
     pub(super) fn serve(&mut self, abilities: &AbilitySets, held: &BTreeSet<String>) -> usize {
         if self.abilities == *abilities && self.held == *held {
@@ -219,7 +219,7 @@ impl Lanes {
         let removed: Vec<_> = before.difference(abilities).collect();
 
         let leaves = |id: &LaneId, _: &mut LaneIndex| {
-            held.contains(id.needs.function())
+            held.contains(id.needs.task())
                 || (is_runnable(id, removed.iter().copied()) && !is_runnable(id, abilities))
         };
         let mut freed = 0;
@@ -229,7 +229,7 @@ impl Lanes {
             self.unserved.insert(id, index);
         }
 
-        let enters = |id: &LaneId, _: &mut LaneIndex| match id.needs.function() {
+        let enters = |id: &LaneId, _: &mut LaneIndex| match id.needs.task() {
             name if held.contains(name) => false,
             name if held_before.contains(name) => is_runnable(id, abilities),
             _ => is_runnable(id, added.iter().copied()),
@@ -246,7 +246,7 @@ impl Lanes {
         freed
     }
 
-    /// Checks each lane, and that it is listed for exactly the groups that can take its tasks.
+    /// Checks each lane, and that it is listed for exactly the groups that can take its jobs.
     pub(super) fn check_invariants(&self) {
         let mut by_group = vec![BTreeSet::new(); self.abilities.len()];
         let mut isolated = BTreeSet::new();
@@ -254,7 +254,7 @@ impl Lanes {
             lane.check_invariants();
             assert!(lane.len > 0, "lane {index} is empty");
 
-            let is_held = self.held.contains(lane.id.needs.function());
+            let is_held = self.held.contains(lane.id.needs.task());
             let groups = if is_held { Vec::new() } else { groups_of(&lane.id, &self.abilities) };
             assert_eq!(lane.groups, groups, "the groups of lane {index}");
             let lanes = if groups.is_empty() { &self.unserved } else { &self.served };

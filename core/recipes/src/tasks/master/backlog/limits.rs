@@ -1,4 +1,4 @@
-//! Opens and closes the queues of limited tasks as the room of their limits changes.
+//! Opens and closes the queues of limited jobs as the room of their limits changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,14 +28,14 @@ pub(super) struct LimitKeys {
 }
 
 impl LimitKeys {
-    /// Returns the queue for a task of `lane`, if it exists.
+    /// Returns the queue for a job of `lane`, if it exists.
     pub(super) fn find(&self, lane: LaneIndex, metadata: &Metadata) -> Option<QueueId> {
         let Some(limit) = &metadata.profile.limit else { return Some(UNLIMITED) };
         let mut queues = self.sharing(metadata).iter();
         queues.find(|queue| queue.lane == lane && queue.limit == *limit).map(|queue| queue.id)
     }
 
-    /// Returns the queue of a task that is entering or leaving `lane`.
+    /// Returns the queue of a job that is entering or leaving `lane`.
     pub(super) fn queue_for(&mut self, lane: LaneIndex, metadata: &Metadata) -> QueueId {
         let Some(limit) = &metadata.profile.limit else { return UNLIMITED };
         self.changed.insert(limit.key.clone());
@@ -59,7 +59,7 @@ impl LimitKeys {
         }
     }
 
-    /// Returns the queues that have the limit key of a task.
+    /// Returns the queues that have the limit key of a job.
     fn sharing(&self, metadata: &Metadata) -> &[LimitedQueue] {
         let queues = metadata.profile.limit.as_ref().and_then(|limit| self.queues.get(&limit.key));
         queues.map_or(&[], Vec::as_slice)
@@ -79,9 +79,9 @@ impl LimitKeys {
 }
 
 impl Backlog {
-    /// Updates the room of the limited queues. Returns `true` if a task may have become eligible.
+    /// Updates the room of the limited queues. Returns `true` if a job may have become eligible.
     ///
-    /// `room` tells how many more tasks with a limit may be assigned. `changed` lists the keys for
+    /// `room` tells how many more jobs with a limit may be assigned. `changed` lists the keys for
     /// which its result may differ from the previous call.
     pub(crate) fn apply_limits(
         &mut self,
@@ -104,7 +104,7 @@ impl Backlog {
                 self.set_room(queue, 0);
             }
 
-            // A queue with room stays closed if its tasks would starve an earlier one of its key.
+            // A queue with room stays closed if its jobs would starve an earlier one of its key.
             for queue in &others {
                 let is_held = full.iter().any(|full| self.holds_back(full, queue, now.into()))
                     || others.iter().any(|first| {
@@ -134,7 +134,7 @@ impl Backlog {
         before == 0 || (room == 1 && self.lanes[queue.lane].id.is_retry())
     }
 
-    /// Returns `true` if a task of the `full` queue comes before those of an `other` one, which has
+    /// Returns `true` if a job of the `full` queue comes before those of an `other` one, which has
     /// the same key and a wider limit. They must then wait, or the narrow limit might never have
     /// room.
     fn holds_back(&mut self, full: &LimitedQueue, other: &LimitedQueue, now: Moment) -> bool {
@@ -144,7 +144,7 @@ impl Backlog {
 
         let Some(age) = self.queue(full).ages.first_key() else { return false };
         let count = self.queue(full).count;
-        if self.metadata(age.task).is_some_and(|task| count.missing_for(task) == 0) {
+        if self.metadata(age.job).is_some_and(|job| count.missing_for(job) == 0) {
             if age.allows_promotion(now) {
                 return true;
             }
@@ -155,7 +155,7 @@ impl Backlog {
     }
 
     /// Returns `true` if `first` has a retry that needs a worker or a process to itself, and that
-    /// comes before the tasks of an `other` queue with the same key. If those could take the last
+    /// comes before the jobs of an `other` queue with the same key. If those could take the last
     /// place of the limit, the retry would lose its reserved worker each time.
     fn keeps_last_place(&mut self, first: &LimitedQueue, other: &LimitedQueue) -> bool {
         let lane = &self.lanes[first.lane].id;
@@ -166,12 +166,12 @@ impl Backlog {
         self.comes_before(first, other)
     }
 
-    /// Returns `true` if the first task of `one` ranks before that of an `other` queue of its key.
+    /// Returns `true` if the first job of `one` ranks before that of an `other` queue of its key.
     fn comes_before(&mut self, one: &LimitedQueue, other: &LimitedQueue) -> bool {
         let queues = [one, other];
         let ranks = queues.map(|queue| self.first_of(queue));
 
-        // The turns of other keys' tasks can change the answer without changing this key.
+        // The turns of other keys' jobs can change the answer without changing this key.
         let pairs = ranks.map(|rank| rank.map(|rank| rank.place.pair));
         let has_many_pairs = queues.iter().any(|queue| self.queue(queue).unshown.len() > 1);
         let is_fair = queues.iter().any(|queue| self.lanes[queue.lane].id.is_fair);
@@ -185,13 +185,13 @@ impl Backlog {
         self.lanes.change(queue.lane, queue.id, |queue, heads| queue.first(&self.ring, heads))
     }
 
-    /// Returns the tasks that should start before a *serial* task, oldest first, with their lanes.
+    /// Returns the jobs that should start before a *serial* job, oldest first, with their lanes.
     ///
-    /// A task is serial if it has `max_running = 1` and no fairness key. Its predecessors are the
-    /// older serial tasks with its limit key and priority, at the front of the open queues.
-    pub(super) fn predecessors(&self, task: CompactId) -> Vec<(CompactId, LaneIndex)> {
+    /// A job is serial if it has `max_running = 1` and no fairness key. Its predecessors are the
+    /// older serial jobs with its limit key and priority, at the front of the open queues.
+    pub(super) fn predecessors(&self, job: CompactId) -> Vec<(CompactId, LaneIndex)> {
         let is_serial = |lane: &LaneId, limit: &KeyLimit| limit.max_running == 1 && !lane.is_fair;
-        let Some(metadata) = self.metadata(task) else { return Vec::new() };
+        let Some(metadata) = self.metadata(job) else { return Vec::new() };
         let profile = &metadata.profile;
         if !profile.limit.as_ref().is_some_and(|limit| is_serial(&profile.lane, limit)) {
             return Vec::new();
@@ -202,10 +202,10 @@ impl Backlog {
             let lane = &self.lanes[queue.lane].id;
             if is_serial(lane, &queue.limit)
                 && self.queue(queue).is_open()
-                && let Some(pair) = self.ring.keyless_pair(metadata.priority, lane.needs.function())
+                && let Some(pair) = self.ring.keyless_pair(metadata.priority, lane.needs.task())
                 && let Some(line) = self.queue(queue).line(pair)
             {
-                let older = line.keys().take(lane.lookahead()).take_while(|other| *other < task);
+                let older = line.keys().take(lane.lookahead()).take_while(|other| *other < job);
                 predecessors.extend(older.map(|other| (other, queue.lane)));
             }
         }
@@ -213,22 +213,22 @@ impl Backlog {
         predecessors
     }
 
-    /// Returns `true` if a task's limit has one place left, for which another task is waiting too.
+    /// Returns `true` if a job's limit has one place left, for which another job is waiting too.
     pub(super) fn competes_for_last_place(&self, lane: LaneIndex, metadata: &Metadata) -> bool {
-        let mut tasks = 0;
+        let mut jobs = 0;
         let mut is_last_place = false;
         for queue in self.limit_keys.sharing(metadata) {
             if self.lanes[queue.lane].id.needs == metadata.profile.lane.needs {
-                tasks += self.queue(queue).ages.len();
+                jobs += self.queue(queue).ages.len();
             }
             if queue.lane == lane && Some(&queue.limit) == metadata.profile.limit.as_ref() {
                 is_last_place = self.queue(queue).room == 1;
             }
         }
-        is_last_place && tasks > 1
+        is_last_place && jobs > 1
     }
 
-    /// Counts the assignment of a task to `group` for the queues that it passes within its limit
+    /// Counts the assignment of a job to `group` for the queues that it passes within its limit
     /// key, and that would otherwise starve: those that wait for a narrower limit, and those that
     /// lose the last place although another group had room for them. The latter are in `eligible`
     /// lanes.
@@ -252,7 +252,7 @@ impl Backlog {
     }
 
     #[cfg(test)]
-    pub(crate) fn has_limited_tasks(&self) -> bool {
+    pub(crate) fn has_limited_jobs(&self) -> bool {
         self.profiles.has_limit() || !self.limit_keys.queues.is_empty()
     }
 }

@@ -1,26 +1,26 @@
-//! The due tasks of one lane that have the same limit, or none.
+//! The due jobs of one lane that have the same limit, or none.
 //!
-//! A queue is *open* while its limit has room. It has a line of tasks for each pair, and *shows*
-//! the first task of a line to its lane once that pair's turn is near. Opening and closing a queue
+//! A queue is *open* while its limit has room. It has a line of jobs for each pair, and *shows*
+//! the first job of a line to its lane once that pair's turn is near. Opening and closing a queue
 //! therefore cost little, however many pairs share its limit.
 
 use super::promotion::{Age, Count};
-use super::ring::{Line, Lines, PairId, Place, Ring};
+use super::ring::{Line, Lines, ListedPlace, PairId, Ring};
 use crate::base::packed_map::PackedMap;
 use crate::tasks::record::compact::CompactId;
 
 pub(super) type QueueId = u64;
 
-/// The queue of a lane's tasks without a limit.
+/// The queue of a lane's jobs without a limit.
 pub(super) const UNLIMITED: QueueId = 0;
 
-/// The tasks that the queues of a lane show.
+/// The jobs that the queues of a lane show.
 pub(super) type Heads = Lines<QueueId>;
 
 #[derive(Debug)]
 pub(super) struct Queue {
     id: QueueId,
-    /// The number of tasks that the limit allows to start now.
+    /// The number of jobs that the limit allows to start now.
     pub(super) room: u32,
     pub(super) shown: PackedMap<PairId, Line>,
     pub(super) unshown: Lines,
@@ -53,48 +53,48 @@ impl Queue {
         self.shown.get(pair).or_else(|| self.unshown.get(pair))
     }
 
-    /// Returns the tasks before and after `task`, which is in the line of `pair`.
-    pub(super) fn neighbors(&self, pair: PairId, task: CompactId) -> [Option<CompactId>; 2] {
+    /// Returns the jobs before and after `job`, which is in the line of `pair`.
+    pub(super) fn neighbors(&self, pair: PairId, job: CompactId) -> [Option<CompactId>; 2] {
         match self.line(pair) {
-            Some(line) => [line.key_before(task), line.keys_from(task).nth(1)],
+            Some(line) => [line.key_before(job), line.keys_from(job).nth(1)],
             None => [None, None],
         }
     }
 
-    pub(super) fn insert(&mut self, age: Age, place: Place, heads: &mut Heads) {
+    pub(super) fn insert(&mut self, age: Age, place: ListedPlace, heads: &mut Heads) {
         self.ages.add(age);
         let Some(line) = self.shown.get_mut(place.pair) else {
             if self.id != UNLIMITED {
-                return self.unshown.insert(place, age.task, ());
+                return self.unshown.insert(place, age.job, ());
             }
             // This queue never closes, so it can show all of its lines.
             let mut line = Line::default();
-            line.add(age.task);
+            line.add(age.job);
             self.shown.insert(place.pair, line);
-            return heads.insert(place, age.task, self.id);
+            return heads.insert(place, age.job, self.id);
         };
-        if let Some(head) = line.first_key().filter(|head| age.task < *head) {
-            heads.insert(place, age.task, self.id);
+        if let Some(head) = line.first_key().filter(|head| age.job < *head) {
+            heads.insert(place, age.job, self.id);
             heads.remove(place.pair, head);
         }
-        line.add(age.task);
+        line.add(age.job);
     }
 
-    pub(super) fn remove(&mut self, age: Age, place: Place, heads: &mut Heads) {
+    pub(super) fn remove(&mut self, age: Age, place: ListedPlace, heads: &mut Heads) {
         self.ages.remove(age);
         let Some(line) = self.shown.get_mut(place.pair) else {
-            return self.unshown.remove(place.pair, age.task);
+            return self.unshown.remove(place.pair, age.job);
         };
-        line.remove(age.task);
+        line.remove(age.job);
         if let Some(head) = line.first_key() {
             heads.insert(place, head, self.id);
         } else {
             self.shown.remove(place.pair);
         }
-        heads.remove(place.pair, age.task);
+        heads.remove(place.pair, age.job);
     }
 
-    pub(super) fn show(&mut self, place: Place, heads: &mut Heads) {
+    pub(super) fn show(&mut self, place: ListedPlace, heads: &mut Heads) {
         if let Some(line) = self.unshown.remove_line(place.pair)
             && let Some(head) = line.first_key()
         {
@@ -103,7 +103,7 @@ impl Queue {
         }
     }
 
-    pub(super) fn hide(&mut self, place: Place, heads: &mut Heads) {
+    pub(super) fn hide(&mut self, place: ListedPlace, heads: &mut Heads) {
         if let Some(line) = self.shown.remove(place.pair)
             && let Some(head) = line.first_key()
         {
@@ -127,17 +127,17 @@ impl Queue {
         }
     }
 
-    /// Returns the first task in the order of the ring, even if the queue is closed.
+    /// Returns the first job in the order of the ring, even if the queue is closed.
     pub(super) fn first(&mut self, ring: &Ring, heads: &mut Heads) -> Option<Rank> {
         self.hide_all(ring, heads);
         let place = self.unshown.next(None, ring)?;
-        Some(Rank { place, task: self.unshown.get(place.pair)?.first_key()? })
+        Some(Rank { place, job: self.unshown.get(place.pair)?.first_key()? })
     }
 }
 
-/// The position of a task in the order of the ring.
+/// The position of a job in the order of the ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Rank {
-    pub(super) place: Place,
-    pub(super) task: CompactId,
+    pub(super) place: ListedPlace,
+    pub(super) job: CompactId,
 }

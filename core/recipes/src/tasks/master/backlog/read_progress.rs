@@ -1,19 +1,19 @@
-//! Tracks up to which generation a backlog has read all of its tasks.
+//! Tracks up to which generation a backlog has read all of its jobs.
 //!
-//! Retention must not delete a result before the master has read the tasks that may need it, and a
-//! master reads the priorities before it starts to assign. A busy backlog always has unread tasks,
-//! so it advances in rounds: each waits for the tasks that were unread when it began.
+//! Retention must not delete a result before the master has read the jobs that may need it, and a
+//! master reads the priorities before it starts to assign. A busy backlog always has unread jobs,
+//! so it advances in rounds: each waits for the jobs that were unread when it began.
 
 /// The progress of a backlog's reads, in generations.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ReadProgress {
     newest: u32,
-    /// No task of this or an earlier generation is unread.
+    /// No job of this or an earlier generation is unread.
     read: u32,
 }
 
 impl ReadProgress {
-    /// Returns `true` if all tasks that were known at the time of `earlier` have been read.
+    /// Returns `true` if all jobs that were known at the time of `earlier` have been read.
     pub(crate) fn has_read(self, earlier: ReadProgress) -> bool {
         is_at_most(earlier.newest, self.read)
     }
@@ -24,13 +24,13 @@ fn is_at_most(generation: u32, limit: u32) -> bool {
     limit.wrapping_sub(generation) < 1 << 31
 }
 
-/// Counts the tasks that wait for their first read.
+/// Counts the jobs that wait for their first read.
 #[derive(Debug, Default)]
 pub(super) struct Rounds {
     unread: usize,
     /// The newest generation that the current round waits for.
     target: u32,
-    /// The number of unread tasks up to `target`.
+    /// The number of unread jobs up to `target`.
     remaining: usize,
     read: u32,
 }
@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn progress_advances_although_a_task_is_always_unread() {
+    fn progress_advances_although_a_job_is_always_unread() {
         let mut rounds = Rounds::default();
         rounds.on_added();
         let first = rounds.advance(1);

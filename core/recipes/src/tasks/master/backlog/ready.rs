@@ -1,4 +1,4 @@
-//! The record of a waiting task, as the backlog caches it.
+//! The record of a waiting job, as the backlog caches it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,40 +10,40 @@ use crate::base::payload::decode;
 use crate::tasks::model::delays::DueTime;
 use crate::tasks::operations::clock::now;
 use crate::tasks::record::key_limit::KeyLimit;
-use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::record::{JobHead, JobId};
 
 /// The estimated memory of a cached record without its payload, in bytes.
 pub(super) const HEADER_BYTES: usize = 1_024;
-/// The minimum delay before a task that a worker declined or failed is assigned or claimed again.
-/// Without it, a single worker would receive that task in a tight loop, and no later one.
+/// The minimum delay before a job that a worker declined or failed is assigned or claimed again.
+/// Without it, a single worker would receive that job in a tight loop, and no later one.
 const REASSIGN_DELAY: Duration = Duration::from_millis(100);
 
-/// A waiting task whose record and payload have been read.
+/// A waiting job whose record and payload have been read.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Ready {
-    pub(crate) task: TaskId,
+    pub(crate) job: JobId,
     pub(crate) generation: u64,
-    pub(crate) head: Box<TaskHead>,
-    /// The task's limit, if the owner of the backlog enforces it. Only a master does.
+    pub(crate) head: Box<JobHead>,
+    /// The job's limit, if the owner of the backlog enforces it. Only a master does.
     pub(crate) limit: Option<Arc<KeyLimit>>,
     pub(crate) payload: Bytes,
     /// The number of bytes of the payload that have not been read. Such a record is never cached.
     pub(crate) omitted: usize,
     pub(crate) version: i32,
-    /// The end of the task's delay, if it has one.
+    /// The end of the job's delay, if it has one.
     pub(crate) due_time: Option<DueTime>,
-    /// The remaining delay until the task is due, measured from when it was read.
+    /// The remaining delay until the job is due, measured from when it was read.
     pub(crate) due_in: Duration,
-    /// How overdue the task was when we read it, according to the servers' clock. This is never
-    /// more than the age of the task's current znode.
+    /// How overdue the job was when we read it, according to the servers' clock. This is never
+    /// more than the age of the job's current znode.
     pub(crate) age: Duration,
-    /// The time since the task was submitted or last became due. This is not reset when a worker
-    /// returns the task to the queue.
+    /// The time since the job was submitted or last became due. This is not reset when a worker
+    /// returns the job to the queue.
     pub(crate) waited: Duration,
 }
 
 impl Ready {
-    /// Applies [`REASSIGN_DELAY`] if a worker has just declined or failed the task.
+    /// Applies [`REASSIGN_DELAY`] if a worker has just declined or failed the job.
     pub(crate) fn delay_if_returned(&mut self) {
         if !self.head.scheduling.last_worker.is_empty() {
             self.due_in = self.due_in.max(REASSIGN_DELAY);
@@ -71,16 +71,16 @@ pub(super) fn size(ready: &Ready) -> usize {
         + HEADER_BYTES
 }
 
-/// Decodes a waiting task that has just been read. If the data is not a task record, the error
+/// Decodes a waiting job that has just been read. If the data is not a job record, the error
 /// describes why.
 pub(crate) fn decode_ready(
     client: &Client,
-    task: &TaskId,
+    job: &JobId,
     generation: u64,
     data: &Bytes,
     stat: &Stat,
 ) -> Result<Ready, String> {
-    let (mut head, payload) = decode::<TaskHead>(data)?;
+    let (mut head, payload) = decode::<JobHead>(data)?;
     if head.history.submitted_ms == 0 {
         head.history.submitted_ms = stat.ctime;
     }
@@ -91,15 +91,15 @@ pub(crate) fn decode_ready(
     let due_in = due_time.map_or(Duration::ZERO, |due| due.remaining(now));
     let due_ms = due_time.map_or(0, |due| due.at_ms);
     let age = span(now.saturating_sub(stat.ctime.max(due_ms)));
-    // Measure the wait from the task's submission. This way, the waiting time is not reset when a
-    // worker returns the task to the queue.
+    // Measure the wait from the job's submission. This way, the waiting time is not reset when a
+    // worker returns the job to the queue.
     let waited = span(now.saturating_sub(head.history.submitted_ms.max(due_ms)));
 
-    let task = task.clone();
+    let job = job.clone();
     let head = Box::new(head);
     let version = stat.version;
     Ok(Ready {
-        task,
+        job,
         generation,
         head,
         limit: None,

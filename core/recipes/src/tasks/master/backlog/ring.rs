@@ -1,7 +1,7 @@
-//! The ring in which the pairs of a function and a fairness key take turns.
+//! The ring in which the pairs of a task and a fairness key take turns.
 //!
-//! A pair joins at the back when it gets a due task, moves there when one of its tasks is assigned,
-//! and leaves with its last task. Each priority has its own pairs.
+//! A pair joins at the back when it gets a due job, moves there when one of its jobs is assigned,
+//! and leaves with its last job. Each priority has its own pairs.
 
 use std::cmp::Reverse;
 use std::num::NonZeroU32;
@@ -17,7 +17,7 @@ pub(super) type PairId = NonZeroU32;
 
 /// The place of a pair in the ring. Lower places come first, and a pair's place only ever grows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Place {
+pub(super) struct ListedPlace {
     pub(super) priority: Reverse<i32>,
     pub(super) turn: u64,
     pub(super) pair: PairId,
@@ -26,7 +26,7 @@ pub(super) struct Place {
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct PairName {
     priority: i32,
-    function: SmolStr,
+    task: SmolStr,
     key: SmolStr,
 }
 
@@ -34,7 +34,7 @@ impl PairName {
     fn of(metadata: &Metadata) -> PairName {
         PairName {
             priority: metadata.priority,
-            function: metadata.profile.lane.needs.function().into(),
+            task: metadata.profile.lane.needs.task().into(),
             key: metadata.profile.fairness_key.clone(),
         }
     }
@@ -42,11 +42,11 @@ impl PairName {
 
 #[derive(Debug)]
 struct Pair {
-    place: Place,
-    tasks: usize,
+    place: ListedPlace,
+    jobs: usize,
 }
 
-/// The pairs that have due tasks.
+/// The pairs that have due jobs.
 #[derive(Debug, Default)]
 pub(super) struct Ring {
     ids: FxHashMap<PairName, PairId>,
@@ -56,18 +56,18 @@ pub(super) struct Ring {
 }
 
 impl Ring {
-    pub(super) fn place(&self, pair: PairId) -> Place {
+    pub(super) fn place(&self, pair: PairId) -> ListedPlace {
         self.pairs.get(pair).expect("a pair exists while it has tasks").place
     }
 
-    /// Returns the pair of a function's tasks without a fairness key, if any of them is due.
-    pub(super) fn keyless_pair(&self, priority: i32, function: &str) -> Option<PairId> {
-        let name = PairName { priority, function: function.into(), key: SmolStr::default() };
+    /// Returns the pair of a task's jobs without a fairness key, if any of them is due.
+    pub(super) fn keyless_pair(&self, priority: i32, task: &str) -> Option<PairId> {
+        let name = PairName { priority, task: task.into(), key: SmolStr::default() };
         self.ids.get(&name).copied()
     }
 
-    /// Counts a task that has become due, and returns the place of its pair.
-    pub(super) fn join(&mut self, metadata: &Metadata) -> Place {
+    /// Counts a job that has become due, and returns the place of its pair.
+    pub(super) fn join(&mut self, metadata: &Metadata) -> ListedPlace {
         let id = *self.ids.entry(PairName::of(metadata)).or_insert_with(|| {
             // The ID is the low half of the pair's first turn, so it must fit no other pair.
             loop {
@@ -79,11 +79,12 @@ impl Ring {
             }
         });
         if let Some(pair) = self.pairs.get_mut(id) {
-            pair.tasks += 1;
+            pair.jobs += 1;
             return pair.place;
         }
-        let place = Place { priority: Reverse(metadata.priority), turn: self.last_turn, pair: id };
-        self.pairs.insert(id, Pair { place, tasks: 1 });
+        let place =
+            ListedPlace { priority: Reverse(metadata.priority), turn: self.last_turn, pair: id };
+        self.pairs.insert(id, Pair { place, jobs: 1 });
         place
     }
 
@@ -96,11 +97,11 @@ impl Ring {
         }
     }
 
-    /// Stops counting a task of the pair `id`.
+    /// Stops counting a job of the pair `id`.
     pub(super) fn leave(&mut self, id: PairId, metadata: &Metadata) {
         let Some(pair) = self.pairs.get_mut(id) else { return };
-        pair.tasks -= 1;
-        if pair.tasks > 0 {
+        pair.jobs -= 1;
+        if pair.jobs > 0 {
             return;
         }
         self.pairs.remove(id);
@@ -110,29 +111,29 @@ impl Ring {
         }
     }
 
-    /// Checks that the ring counts exactly those of `tasks` that are due.
-    pub(super) fn check_invariants<'a>(&self, tasks: impl Iterator<Item = &'a Metadata>) {
+    /// Checks that the ring counts exactly those of `jobs` that are due.
+    pub(super) fn check_invariants<'a>(&self, jobs: impl Iterator<Item = &'a Metadata>) {
         let mut counts = FxHashMap::<PairId, usize>::default();
-        for metadata in tasks {
+        for metadata in jobs {
             let Some(id) = metadata.pair else { continue };
             assert_eq!(self.ids.get(&PairName::of(metadata)), Some(&id), "the pair of a task");
             *counts.entry(id).or_default() += 1;
         }
 
         let stored: FxHashMap<_, _> =
-            self.pairs.iter().map(|(id, pair)| (*id, pair.tasks)).collect();
+            self.pairs.iter().map(|(id, pair)| (*id, pair.jobs)).collect();
         assert_eq!(stored, counts, "the tasks of each pair");
         assert_eq!(self.ids.len(), self.pairs.len(), "the names of the pairs");
     }
 }
 
-/// Some tasks of one pair, oldest first, each with a value.
+/// Some jobs of one pair, oldest first, each with a value.
 pub(super) type Line<V = ()> = PackedMap<CompactId, V>;
 
 #[derive(Debug)]
 struct Member<V> {
     /// The member's entry in [`Lines::places`].
-    place: Place,
+    place: ListedPlace,
     line: Line<V>,
 }
 
@@ -143,7 +144,7 @@ struct Member<V> {
 #[derive(Debug, Default)]
 pub(super) struct Lines<V = ()> {
     members: PackedMap<PairId, Member<V>>,
-    places: PackedMap<Place>,
+    places: PackedMap<ListedPlace>,
 }
 
 impl<V> Lines<V> {
@@ -155,24 +156,24 @@ impl<V> Lines<V> {
         Some(&self.members.get(pair)?.line)
     }
 
-    pub(super) fn insert(&mut self, place: Place, task: CompactId, value: V) {
+    pub(super) fn insert(&mut self, place: ListedPlace, job: CompactId, value: V) {
         if let Some(member) = self.members.get_mut(place.pair) {
-            return member.line.insert(task, value);
+            return member.line.insert(job, value);
         }
         let mut line = Line::default();
-        line.insert(task, value);
+        line.insert(job, value);
         self.insert_line(place, line);
     }
 
     /// Adds the line of a pair that has none here.
-    pub(super) fn insert_line(&mut self, place: Place, line: Line<V>) {
+    pub(super) fn insert_line(&mut self, place: ListedPlace, line: Line<V>) {
         self.members.insert(place.pair, Member { place, line });
         self.places.add(place);
     }
 
-    pub(super) fn remove(&mut self, pair: PairId, task: CompactId) {
+    pub(super) fn remove(&mut self, pair: PairId, job: CompactId) {
         let Some(member) = self.members.get_mut(pair) else { return };
-        member.line.remove(task);
+        member.line.remove(job);
         if member.line.is_empty() {
             self.remove_line(pair);
         }
@@ -184,8 +185,8 @@ impl<V> Lines<V> {
         Some(member.line)
     }
 
-    /// Checks that each line has a place and a task, and returns the number of all tasks.
-    pub(super) fn checked_task_count(&self) -> usize {
+    /// Checks that each line has a place and a job, and returns the number of all jobs.
+    pub(super) fn checked_job_count(&self) -> usize {
         assert_eq!(self.places.len(), self.members.len(), "the places of the lines");
         for (pair, Member { place, line }) in self.members.iter() {
             assert!(self.places.contains(*place), "the line of pair {pair} has no place");
@@ -195,12 +196,16 @@ impl<V> Lines<V> {
     }
 
     /// Returns a place that no line precedes.
-    pub(super) fn lower_bound(&self) -> Option<Place> {
+    pub(super) fn lower_bound(&self) -> Option<ListedPlace> {
         self.places.first_key()
     }
 
     /// Returns the place of the first line, or of the one after the `previous` result.
-    pub(super) fn next(&mut self, previous: Option<Place>, ring: &Ring) -> Option<Place> {
+    pub(super) fn next(
+        &mut self,
+        previous: Option<ListedPlace>,
+        ring: &Ring,
+    ) -> Option<ListedPlace> {
         loop {
             let stored = match previous {
                 Some(previous) => self.places.keys_from(previous).find(|next| *next > previous)?,

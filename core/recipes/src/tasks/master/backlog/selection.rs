@@ -1,15 +1,15 @@
-//! The rule that decides which task starts next, for masters and for claims.
+//! The rule that decides which job starts next, for masters and for claims.
 //!
-//! A free slot ranks the due tasks that its worker can run, and that no pause or limit holds back:
+//! A free slot ranks the due jobs that its worker can run, and that no pause or limit holds back:
 //!
-//! 1. The longest-waiting task comes first if it is [overdue](super::promotion).
+//! 1. The longest-waiting job comes first if it is [overdue](super::promotion).
 //! 2. Higher priorities come before lower ones.
-//! 3. If no task of a priority has a fairness key, the lowest ID comes first.
+//! 3. If no job of a priority has a fairness key, the lowest ID comes first.
 //! 4. Otherwise, pairs take turns in the [ring](super::ring), each with its lowest ID.
-//! 5. A task with `max_running = 1` and no fairness key passes its turn or its promotion to its
+//! 5. A job with `max_running = 1` and no fairness key passes its turn or its promotion to its
 //!    oldest [predecessor](Backlog::predecessors) that a free worker accepts.
 //!
-//! The slot takes the first task that does not refuse its worker. Workers with the same abilities
+//! The slot takes the first job that does not refuse its worker. Workers with the same abilities
 //! rank alike, so they choose as a *group*. `scheduler/tests/order/rule.rs` has the rule in naive
 //! form.
 
@@ -32,16 +32,16 @@ use crate::tasks::record::compact::{CompactId, Moment};
 
 type Groups = SmallVec<[usize; 4]>;
 
-/// The reason why a task comes next.
+/// The reason why a job comes next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Precedence {
-    /// The task is first by its priority, and then by its ID or its turn.
+    /// The job is first by its priority, and then by its ID or its turn.
     Rank,
-    /// The task is overdue.
+    /// The job is overdue.
     Promotion,
-    /// This younger task with the same limit key is first by its rank.
+    /// This younger job with the same limit key is first by its rank.
     RankOf(CompactId),
-    /// This younger task with the same limit key is overdue.
+    /// This younger job with the same limit key is overdue.
     PromotionOf(CompactId),
 }
 
@@ -57,7 +57,7 @@ impl fmt::Display for Precedence {
     }
 }
 
-/// A task that comes next for some groups of workers.
+/// A job that comes next for some groups of workers.
 #[derive(Debug)]
 pub(crate) struct Candidate {
     pub(crate) lane: LaneId,
@@ -65,7 +65,7 @@ pub(crate) struct Candidate {
     pub(crate) groups: Groups,
     pub(crate) precedence: Precedence,
     index: LaneIndex,
-    task: CompactId,
+    job: CompactId,
 }
 
 impl Candidate {
@@ -74,20 +74,20 @@ impl Candidate {
     }
 }
 
-/// One of the first tasks of a lane.
+/// One of the first jobs of a lane.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct RankedTask {
+struct RankedJob {
     priority: Reverse<i32>,
-    /// The turn of the task's pair, or 0 in the order of IDs.
+    /// The turn of the job's pair, or 0 in the order of IDs.
     turn: u64,
-    task: CompactId,
+    job: CompactId,
     pair: PairId,
     lane: LaneIndex,
 }
 
-/// A task of a lane that has waited long enough for a promotion.
+/// A job of a lane that has waited long enough for a promotion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct OldTask {
+struct OldJob {
     age: Age,
     lane: LaneIndex,
 }
@@ -98,10 +98,10 @@ enum Order {
     ByTurn,
 }
 
-/// One pass over the backlog, in which some groups of workers choose their tasks.
+/// One pass over the backlog, in which some groups of workers choose their jobs.
 ///
 /// Call [`Selection::rank`] at the start and after each change to the backlog. Each result of
-/// [`Selection::next`] must be taken, refused or skipped. No task may be added during the pass.
+/// [`Selection::next`] must be taken, refused or skipped. No job may be added during the pass.
 #[derive(Debug, Default)]
 pub(crate) struct Selection {
     /// The groups that have room, in ascending order.
@@ -109,21 +109,21 @@ pub(crate) struct Selection {
     /// The open lanes that those groups can run, and those of isolated attempts, in ascending
     /// order.
     lanes: Vec<LaneIndex>,
-    /// The group that has received the latest task.
+    /// The group that has received the latest job.
     last_group: Option<usize>,
-    /// The overdue tasks, longest wait first, and how many of them have been visited.
-    overdue: Vec<OldTask>,
+    /// The overdue jobs, longest wait first, and how many of them have been visited.
+    overdue: Vec<OldJob>,
     overdue_visited: usize,
-    /// The tasks that still lack assignments to be overdue. No younger task is promoted before
+    /// The jobs that still lack assignments to be overdue. No younger job is promoted before
     /// them.
-    nearly_overdue: Vec<OldTask>,
+    nearly_overdue: Vec<OldJob>,
     /// The entries in each [`Order`].
-    heaps: [BinaryHeap<Reverse<RankedTask>>; 2],
+    heaps: [BinaryHeap<Reverse<RankedJob>>; 2],
     /// The entries that have a fairness key.
-    keyed: Vec<RankedTask>,
+    keyed: Vec<RankedJob>,
     /// The lanes and the retries that are out of the question for a group.
     refused_lanes: FxHashSet<(LaneIndex, usize)>,
-    refused_tasks: FxHashSet<(CompactId, usize)>,
+    refused_jobs: FxHashSet<(CompactId, usize)>,
 }
 
 impl Selection {
@@ -133,7 +133,7 @@ impl Selection {
         self.free = free;
         self.last_group = None;
         self.refused_lanes.clear();
-        self.refused_tasks.clear();
+        self.refused_jobs.clear();
     }
 
     /// Continues with fewer groups.
@@ -148,7 +148,7 @@ impl Selection {
         }
     }
 
-    /// Ranks the first tasks of the lanes. A lane for which `may_start` is `false` leaves the pass.
+    /// Ranks the first jobs of the lanes. A lane for which `may_start` is `false` leaves the pass.
     pub(crate) fn rank(
         &mut self,
         backlog: &mut Backlog,
@@ -156,8 +156,8 @@ impl Selection {
         now: Instant,
     ) {
         self.drop_closed_lanes(&mut backlog.lanes, may_start);
-        self.rank_first_tasks(backlog);
-        self.rank_old_tasks(backlog, now.into());
+        self.rank_first_jobs(backlog);
+        self.rank_old_jobs(backlog, now.into());
     }
 
     /// Removes the lanes from the pass that are empty, or that a limit holds back.
@@ -170,7 +170,7 @@ impl Selection {
                 return true;
             }
 
-            // The lane has lost the last place of its function's limit to another group.
+            // The lane has lost the last place of its task's limit to another group.
             if self.last_group.is_some_and(|group| !lane.runs_on(group)) {
                 lane.count_assignment(false);
             }
@@ -178,8 +178,8 @@ impl Selection {
         });
     }
 
-    /// Fills the heaps with the first tasks of the lanes.
-    fn rank_first_tasks(&mut self, Backlog { lanes, ring, .. }: &mut Backlog) {
+    /// Fills the heaps with the first jobs of the lanes.
+    fn rank_first_jobs(&mut self, Backlog { lanes, ring, .. }: &mut Backlog) {
         let [by_id, by_turn] = &mut self.heaps;
         by_id.clear();
         by_turn.clear();
@@ -187,9 +187,9 @@ impl Selection {
 
         for &lane in &self.lanes {
             let is_fair = lanes[lane].id.is_fair;
-            for &Rank { place, task } in lanes[lane].first(ring) {
+            for &Rank { place, job } in lanes[lane].first(ring) {
                 let entry =
-                    RankedTask { priority: place.priority, turn: 0, task, pair: place.pair, lane };
+                    RankedJob { priority: place.priority, turn: 0, job, pair: place.pair, lane };
                 if is_fair {
                     self.keyed.push(entry);
                 } else {
@@ -198,17 +198,17 @@ impl Selection {
             }
         }
 
-        // A task without a key is in both heaps, because a group only follows the ring if it can
-        // run a task with a key.
+        // A job without a key is in both heaps, because a group only follows the ring if it can
+        // run a job with a key.
         if !self.keyed.is_empty() {
             for entry in by_id.iter().map(|Reverse(entry)| entry).chain(&self.keyed) {
-                by_turn.push(Reverse(RankedTask { turn: ring.place(entry.pair).turn, ..*entry }));
+                by_turn.push(Reverse(RankedJob { turn: ring.place(entry.pair).turn, ..*entry }));
             }
         }
     }
 
-    /// Lists the overdue tasks of each lane, and the first one that is not overdue yet.
-    fn rank_old_tasks(&mut self, Backlog { lanes, slots, .. }: &mut Backlog, now: Moment) {
+    /// Lists the overdue jobs of each lane, and the first one that is not overdue yet.
+    fn rank_old_jobs(&mut self, Backlog { lanes, slots, .. }: &mut Backlog, now: Moment) {
         self.overdue.clear();
         self.overdue_visited = 0;
         self.nearly_overdue.clear();
@@ -220,26 +220,26 @@ impl Selection {
             }
             let count = lane.count.total;
             for waiter in lane.longest_waiting(slots) {
-                let task = OldTask { age: waiter.age, lane: index };
+                let job = OldJob { age: waiter.age, lane: index };
                 if count < waiter.overdue_at || !waiter.age.allows_promotion(now) {
-                    self.nearly_overdue.push(task);
+                    self.nearly_overdue.push(job);
                     break;
                 }
-                self.overdue.push(task);
+                self.overdue.push(job);
             }
         }
         self.overdue.sort_unstable();
     }
 
-    /// Returns the next task that a group chooses.
+    /// Returns the next job that a group chooses.
     pub(crate) fn next(&mut self, backlog: &Backlog) -> Option<Candidate> {
         self.next_overdue(backlog).or_else(|| self.next_by_rank(backlog))
     }
 
     fn next_overdue(&mut self, backlog: &Backlog) -> Option<Candidate> {
         let lanes = &backlog.lanes;
-        while let Some(&OldTask { age, lane }) = self.overdue.get(self.overdue_visited) {
-            let groups = self.groups_for(lanes, lane, age.task, |group| {
+        while let Some(&OldJob { age, lane }) = self.overdue.get(self.overdue_visited) {
+            let groups = self.groups_for(lanes, lane, age.job, |group| {
                 let mut others = self.nearly_overdue.iter();
                 !others.any(|other| other.age < age && lanes[other.lane].runs_on(group))
             });
@@ -248,14 +248,14 @@ impl Selection {
                 continue;
             }
 
-            // The task does not count as visited yet, because its predecessor may be refused.
+            // The job does not count as visited yet, because its predecessor may be refused.
             if let Some(older) =
-                self.predecessor(backlog, age.task, Precedence::PromotionOf(age.task))
+                self.predecessor(backlog, age.job, Precedence::PromotionOf(age.job))
             {
                 return Some(older);
             }
             self.overdue_visited += 1;
-            return Some(backlog.candidate(lane, age.task, groups, Precedence::Promotion));
+            return Some(backlog.candidate(lane, age.job, groups, Precedence::Promotion));
         }
         None
     }
@@ -266,30 +266,30 @@ impl Selection {
         {
             // Groups that follow different orders can compete for a limit, so the ring decides.
             (Some((oldest, mut groups)), Some((in_turn, others))) => {
-                if oldest.task == in_turn.task {
+                if oldest.job == in_turn.job {
                     groups.extend_from_slice(&others);
                     groups.sort_unstable();
                 }
-                let oldest = RankedTask { turn: ring.place(oldest.pair).turn, ..oldest };
+                let oldest = RankedJob { turn: ring.place(oldest.pair).turn, ..oldest };
                 if oldest <= in_turn { (oldest, groups) } else { (in_turn, others) }
             }
             (oldest, in_turn) => oldest.or(in_turn)?,
         };
 
-        if let Some(older) = self.predecessor(backlog, entry.task, Precedence::RankOf(entry.task)) {
+        if let Some(older) = self.predecessor(backlog, entry.job, Precedence::RankOf(entry.job)) {
             return Some(older);
         }
-        Some(backlog.candidate(entry.lane, entry.task, groups, Precedence::Rank))
+        Some(backlog.candidate(entry.lane, entry.job, groups, Precedence::Rank))
     }
 
-    /// Returns the oldest predecessor of `task` that a free group can still receive.
+    /// Returns the oldest predecessor of `job` that a free group can still receive.
     fn predecessor(
         &self,
         backlog: &Backlog,
-        task: CompactId,
+        job: CompactId,
         precedence: Precedence,
     ) -> Option<Candidate> {
-        for (older, index) in backlog.predecessors(task) {
+        for (older, index) in backlog.predecessors(job) {
             let groups = self.groups_for(&backlog.lanes, index, older, |_| true);
             if !groups.is_empty() && self.lanes.binary_search(&index).is_ok() {
                 return Some(backlog.candidate(index, older, groups, precedence));
@@ -299,10 +299,10 @@ impl Selection {
     }
 
     /// Returns the first entry of the groups that follow `order` at its priority, and those groups.
-    fn peek(&mut self, order: Order, lanes: &Lanes) -> Option<(RankedTask, Groups)> {
+    fn peek(&mut self, order: Order, lanes: &Lanes) -> Option<(RankedJob, Groups)> {
         loop {
             let Reverse(entry) = *self.heaps[order as usize].peek()?;
-            let groups = self.groups_for(lanes, entry.lane, entry.task, |group| {
+            let groups = self.groups_for(lanes, entry.lane, entry.job, |group| {
                 let mut keyed = self.keyed.iter().filter(|other| other.priority == entry.priority);
                 keyed.any(|other| lanes[other.lane].runs_on(group)) == (order == Order::ByTurn)
             });
@@ -313,12 +313,12 @@ impl Selection {
         }
     }
 
-    /// Returns the free groups that can still receive a task, and for which it `is_next`.
+    /// Returns the free groups that can still receive a job, and for which it `is_next`.
     fn groups_for(
         &self,
         lanes: &Lanes,
         index: LaneIndex,
-        task: CompactId,
+        job: CompactId,
         is_next: impl Fn(usize) -> bool,
     ) -> Groups {
         let lane = &lanes[index];
@@ -328,7 +328,7 @@ impl Selection {
         for &group in if reserves { &lane.groups } else { &self.free } {
             if lane.runs_on(group)
                 && !self.refused_lanes.contains(&(index, group))
-                && !self.refused_tasks.contains(&(task, group))
+                && !self.refused_jobs.contains(&(job, group))
                 && is_next(group)
             {
                 groups.push(group);
@@ -338,18 +338,18 @@ impl Selection {
     }
 
     /// Notes that no worker of the candidate's groups may receive it now. Each retry avoids
-    /// different workers, but any other task stands for its whole lane.
+    /// different workers, but any other job stands for its whole lane.
     pub(crate) fn refuse(&mut self, candidate: &Candidate) {
         for &group in &candidate.groups {
             if candidate.lane.lookahead() > 1 {
-                self.refused_tasks.insert((candidate.task, group));
+                self.refused_jobs.insert((candidate.job, group));
             } else {
                 self.refused_lanes.insert((candidate.index, group));
             }
         }
     }
 
-    /// Offers no further task of the candidate's lane to any group.
+    /// Offers no further job of the candidate's lane to any group.
     pub(crate) fn skip_lane(&mut self, candidate: &Candidate) {
         let groups = self.free.iter().chain(&candidate.groups);
         self.refused_lanes.extend(groups.map(|group| (candidate.index, *group)));
@@ -359,7 +359,7 @@ impl Selection {
     pub(crate) fn await_record(&mut self, backlog: &mut Backlog, candidate: &Candidate) {
         // A predecessor can be far from the front of its lane, where nothing is read ahead.
         if let Precedence::RankOf(_) | Precedence::PromotionOf(_) = candidate.precedence {
-            backlog.needed_next.push(candidate.task);
+            backlog.needed_next.push(candidate.job);
         }
 
         // Only the first overdue retry is sure to be read, so the others must not block their lane.
@@ -371,21 +371,21 @@ impl Selection {
     }
 
     /// Takes the latest candidate, whose record must be cached, for a worker of `group`. The
-    /// backlog keeps tracking the task until [`Backlog::remove`] is called.
+    /// backlog keeps tracking the job until [`Backlog::remove`] is called.
     pub(crate) fn take(
         &mut self,
         backlog: &mut Backlog,
         candidate: &Candidate,
         group: usize,
     ) -> Option<Ready> {
-        // A younger task that passes on its turn or promotion has used it. Otherwise, its limit key
+        // A younger job that passes on its turn or promotion has used it. Otherwise, its limit key
         // would come first each time that it has room.
         let chosen = match candidate.precedence {
-            Precedence::Rank | Precedence::Promotion => candidate.task,
+            Precedence::Rank | Precedence::Promotion => candidate.job,
             Precedence::RankOf(younger) | Precedence::PromotionOf(younger) => younger,
         };
         let pair = backlog.metadata(chosen)?.pair?;
-        let metadata = backlog.metadata_mut(candidate.task)?.leave();
+        let metadata = backlog.metadata_mut(candidate.job)?.leave();
 
         self.last_group = Some(group);
         self.count_assignment(backlog, group, candidate.is_promotion());
@@ -394,21 +394,21 @@ impl Selection {
             backlog.restart_count(younger);
         }
 
-        // The task leaves last, because its queue, lane and pair may be removed with it.
-        backlog.expect_successor(candidate.index, candidate.task, &metadata);
+        // The job leaves last, because its queue, lane and pair may be removed with it.
+        backlog.expect_successor(candidate.index, candidate.job, &metadata);
         backlog.ring.move_to_back(pair);
-        backlog.leave_lane(candidate.index, candidate.task, &metadata)
+        backlog.leave_lane(candidate.index, candidate.job, &metadata)
     }
 
-    /// Counts an assignment to `group` towards the promotions of the tasks that it passes.
+    /// Counts an assignment to `group` towards the promotions of the jobs that it passes.
     fn count_assignment(&self, backlog: &mut Backlog, group: usize, is_promotion: bool) {
         backlog.since_promotion = (backlog.since_promotion + 1).min(PROMOTION_INTERVAL);
         if is_promotion {
             backlog.since_promotion = 0;
-            // A promotion must not set back an older task that could not start.
+            // A promotion must not set back an older job that could not start.
             for older in &self.overdue[..self.overdue_visited] {
                 if backlog.lanes[older.lane].runs_on(group)
-                    && let Some(metadata) = backlog.metadata_mut(older.age.task)
+                    && let Some(metadata) = backlog.metadata_mut(older.age.job)
                 {
                     metadata.stays_overdue = true;
                 }
@@ -428,22 +428,22 @@ impl Backlog {
     fn candidate(
         &self,
         index: LaneIndex,
-        task: CompactId,
+        job: CompactId,
         groups: Groups,
         precedence: Precedence,
     ) -> Candidate {
-        Candidate { lane: Arc::clone(&self.lanes[index].id), groups, precedence, index, task }
+        Candidate { lane: Arc::clone(&self.lanes[index].id), groups, precedence, index, job }
     }
 
-    /// Returns a candidate's record if it is cached, and how long the task has been due since it
+    /// Returns a candidate's record if it is cached, and how long the job has been due since it
     /// last entered the queue.
     ///
     /// The time is `Duration::MAX` if a retry must stop waiting for a better worker: once half of
     /// its start deadline has passed, or if it would lose the last place of its limit to a later
-    /// task.
+    /// job.
     pub(crate) fn record(&self, candidate: &Candidate, now: Instant) -> Option<(&Ready, Duration)> {
-        let ready = self.lanes[candidate.index].records.get(candidate.task)?;
-        let metadata = self.metadata(candidate.task)?;
+        let ready = self.lanes[candidate.index].records.get(candidate.job)?;
+        let metadata = self.metadata(candidate.job)?;
         let now = Moment::from(now);
         let waited = now.since(metadata.queued);
         let is_urgent = metadata.expires.since(now) <= waited
@@ -458,38 +458,38 @@ impl Backlog {
     }
 
     pub(crate) fn limit_key(&self, candidate: &Candidate) -> Option<&str> {
-        Some(&self.metadata(candidate.task)?.profile.limit.as_ref()?.key)
+        Some(&self.metadata(candidate.job)?.profile.limit.as_ref()?.key)
     }
 
-    /// Replaces a new task with the one that comes up to `skip` places later in its lane, as far as
-    /// those are cached and have the same priority. A promoted task is never replaced.
+    /// Replaces a new job with the one that comes up to `skip` places later in its lane, as far as
+    /// those are cached and have the same priority. A promoted job is never replaced.
     pub(crate) fn skip_ahead(&mut self, candidate: &mut Candidate, skip: usize) {
         if skip == 0 || candidate.is_promotion() || candidate.lane.is_retry() {
             return;
         }
         let lane = &mut self.lanes[candidate.index];
         let upcoming = lane.upcoming(skip + 1, &self.ring);
-        for Rank { place, task } in &upcoming {
-            if place.priority != upcoming[0].place.priority || lane.records.get(*task).is_none() {
+        for Rank { place, job } in &upcoming {
+            if place.priority != upcoming[0].place.priority || lane.records.get(*job).is_none() {
                 break;
             }
-            candidate.task = *task;
+            candidate.job = *job;
         }
     }
 
-    /// Restarts the wait of a promoted task that was declined, so that it does not block its lane.
+    /// Restarts the wait of a promoted job that was declined, so that it does not block its lane.
     pub(crate) fn demote(&mut self, candidate: &Candidate, now: Instant) {
-        let Candidate { index, task, .. } = *candidate;
-        let Some(metadata) = self.metadata_mut(task) else { return };
+        let Candidate { index, job, .. } = *candidate;
+        let Some(metadata) = self.metadata_mut(job) else { return };
         let before = metadata.clone();
         metadata.since = now.into();
         metadata.stays_overdue = false;
         let id = self.limit_keys.queue_for(index, &before);
         self.lanes.change(index, id, |queue, _| {
-            queue.ages.remove(Age { since: before.since, task });
-            queue.ages.add(Age { since: now.into(), task });
+            queue.ages.remove(Age { since: before.since, job });
+            queue.ages.add(Age { since: now.into(), job });
         });
-        // Otherwise, a strategy would be asked about every task that has waited long.
+        // Otherwise, a strategy would be asked about every job that has waited long.
         self.lanes[index].count_assignment(true);
     }
 }

@@ -1,6 +1,6 @@
-//! What the backlog stores for every waiting task.
+//! What the backlog stores for every waiting job.
 //!
-//! Any worker can become the master, so these types are kept small. A task takes 64 bytes here, and
+//! Any worker can become the master, so these types are kept small. A job takes 64 bytes here, and
 //! up to 56 more in the indexes of its queue, its delay and its start deadline.
 
 use std::hash::{Hash, Hasher};
@@ -23,7 +23,7 @@ const SIZE_UNIT: usize = 256;
 
 const _: () = assert!(size_of::<(CompactId, Slot)>() <= 64);
 
-/// A waiting task. It gets a new generation each time it returns to the queue, which reveals stale
+/// A waiting job. It gets a new generation each time it returns to the queue, which reveals stale
 /// reads.
 #[derive(Debug)]
 pub(super) enum Slot {
@@ -31,20 +31,20 @@ pub(super) enum Slot {
     Read(Metadata),
 }
 
-/// How the backlog learned of a task that it has not read yet.
+/// How the backlog learned of a job that it has not read yet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Source {
     Listing,
-    /// A watch reported the task at this time.
+    /// A watch reported the job at this time.
     Event(Moment),
-    /// An earlier read of the task was rejected.
+    /// An earlier read of the job was rejected.
     Rejection,
-    /// An earlier read has shown that the task waits for other tasks.
+    /// An earlier read has shown that the job waits for other jobs.
     Block,
 }
 
 impl Source {
-    /// Returns `true` unless an earlier read of the task has been answered.
+    /// Returns `true` unless an earlier read of the job has been answered.
     pub(super) fn is_first_read(self) -> bool {
         matches!(self, Source::Listing | Source::Event(_))
     }
@@ -65,28 +65,28 @@ impl Slot {
     }
 }
 
-/// The scheduling data from a task's record.
+/// The scheduling data from a job's record.
 #[derive(Clone, Debug)]
 pub(super) struct Metadata {
     pub(super) profile: Arc<Profile>,
-    /// The time at which the task last entered the queue or became due, or at which it becomes due.
+    /// The time at which the job last entered the queue or became due, or at which it becomes due.
     pub(super) queued: Moment,
-    /// The time at which the task started waiting. The longest-waiting task is promoted first.
+    /// The time at which the job started waiting. The longest-waiting job is promoted first.
     pub(super) since: Moment,
     /// The start deadline, or [`Moment::NEVER`].
     pub(super) expires: Moment,
     generation: u32,
     pub(super) version: i32,
     pub(super) priority: i32,
-    /// The task's pair, while the task is in its lane.
+    /// The job's pair, while the job is in its lane.
     pub(super) pair: Option<PairId>,
-    /// The count of its queue's assignments when the task entered. Until then, this is the number
-    /// of assignments that are assumed to have passed the task already.
+    /// The count of its queue's assignments when the job entered. Until then, this is the number
+    /// of assignments that are assumed to have passed the job already.
     pub(super) count_at_entry: u32,
     size_units: u16,
-    /// Whether the task has been offered a promotion, which it keeps until it starts.
+    /// Whether the job has been offered a promotion, which it keeps until it starts.
     pub(super) stays_overdue: bool,
-    /// Whether the task has missed its start deadline, so that it must never enter a lane again.
+    /// Whether the job has missed its start deadline, so that it must never enter a lane again.
     pub(super) has_expired: bool,
 }
 
@@ -99,8 +99,8 @@ impl Metadata {
         now: Instant,
     ) -> Metadata {
         let seen = if let Source::Event(seen) = source { Some(seen) } else { None };
-        // If a watch event reported the task, we measure its delay and its start deadline from that
-        // event. Only tasks that were found in a listing rely on our estimate of the wall clock.
+        // If a watch event reported the job, we measure its delay and its start deadline from that
+        // event. Only jobs that were found in a listing rely on our estimate of the wall clock.
         let (from, wait) = match (seen, ready.due_time) {
             (Some(seen), Some(due)) => (seen, due.wait),
             _ => (now.into(), ready.due_in),
@@ -115,7 +115,7 @@ impl Metadata {
         };
         let queued = due.or(seen).unwrap_or_else(|| ago(ready.age));
 
-        // Every listing delays a declined task again, which must restart neither its waiting time
+        // Every listing delays a declined job again, which must restart neither its waiting time
         // nor its start deadline.
         let has_waited = seen.is_none() && !ready.waited.is_zero();
         let due_since = if has_waited { ago(ready.age) } else { queued };
@@ -125,7 +125,7 @@ impl Metadata {
         Metadata {
             profile,
             queued,
-            // A task that a worker has given back keeps its claim to a promotion.
+            // A job that a worker has given back keeps its claim to a promotion.
             since: match due {
                 Some(due) if ready.waited.is_zero() => due,
                 _ => ago(ready.waited),
@@ -142,7 +142,7 @@ impl Metadata {
         }
     }
 
-    /// Notes that the task is outside its lane, and returns the data with which it was in there.
+    /// Notes that the job is outside its lane, and returns the data with which it was in there.
     pub(super) fn leave(&mut self) -> Metadata {
         let before = self.clone();
         self.pair = None;
@@ -160,13 +160,13 @@ impl Metadata {
     }
 }
 
-/// The lane, the limit and the fairness key of a task. All tasks that agree in these share one
+/// The lane, the limit and the fairness key of a job. All jobs that agree in these share one
 /// value.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Profile {
     pub(super) lane: LaneId,
     pub(super) limit: Option<Arc<KeyLimit>>,
-    /// The fairness key, which is empty if the task has none.
+    /// The fairness key, which is empty if the job has none.
     pub(super) fairness_key: SmolStr,
 }
 
@@ -180,11 +180,11 @@ impl Hash for Profile {
     }
 }
 
-/// The profiles of the waiting tasks.
+/// The profiles of the waiting jobs.
 #[derive(Debug, Default)]
 pub(super) struct Profiles {
     all: FxHashSet<Arc<Profile>>,
-    /// The lane of the latest task, which the next one usually shares.
+    /// The lane of the latest job, which the next one usually shares.
     latest_lane: Option<LaneId>,
 }
 
@@ -204,7 +204,7 @@ impl Profiles {
         })
     }
 
-    /// Drops a task's reference to its profile, and the profile itself if no other task has it.
+    /// Drops a job's reference to its profile, and the profile itself if no other job has it.
     pub(super) fn release(&mut self, profile: Arc<Profile>) {
         if Arc::strong_count(&profile) == 2 {
             self.all.remove(&profile);
@@ -214,10 +214,10 @@ impl Profiles {
         }
     }
 
-    /// Checks that each of `tasks` holds one reference, and that no profile is unused.
-    pub(super) fn check_invariants(&self, tasks: usize) {
+    /// Checks that each of `jobs` holds one reference, and that no profile is unused.
+    pub(super) fn check_invariants(&self, jobs: usize) {
         let mut users = self.all.iter().map(|profile| Arc::strong_count(profile) - 1);
-        assert_eq!(users.clone().sum::<usize>(), tasks, "the references to profiles");
+        assert_eq!(users.clone().sum::<usize>(), jobs, "the references to profiles");
         assert!(users.all(|users| users > 0), "a profile has outlived its tasks");
     }
 

@@ -1,4 +1,4 @@
-//! Finds the waiting tasks whose function no worker has. This module reads no clock.
+//! Finds the waiting jobs whose task no worker has. This module reads no clock.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,28 +6,28 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::Backlog;
-use crate::tasks::record::needs::function_ability;
+use crate::tasks::record::needs::task_ability;
 
-/// The time between two checks. A function is reported if it is missing in two checks in a row,
+/// The time between two checks. A task is reported if it is missing in two checks in a row,
 /// which gives its worker time to start.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// The number of functions that one master reports at most.
+/// The number of tasks that one master reports at most.
 const MAX_REPORTED: usize = 100;
 
-/// The functions that waiting tasks need and no registered worker has.
+/// The tasks that waiting jobs need and no registered worker has.
 #[derive(Debug, Default)]
-pub(crate) struct UnknownFunctions {
+pub(crate) struct UnknownTasks {
     missing: BTreeSet<String>,
     reported: BTreeSet<String>,
     next_check: Option<Instant>,
 }
 
-impl UnknownFunctions {
+impl UnknownTasks {
     pub(crate) fn next_timer(&self) -> Option<Instant> {
         self.next_check
     }
 
-    /// Returns the names of the functions to report. Each name is returned once.
+    /// Returns the names of the tasks to report. Each name is returned once.
     pub(crate) fn check(&mut self, backlog: &Backlog, now: Instant) -> Vec<String> {
         if self.next_check.is_some_and(|at| now < at) {
             return Vec::new();
@@ -42,10 +42,10 @@ impl UnknownFunctions {
         }
 
         let is_missing = |name: &&str| {
-            let ability = function_ability(name);
+            let ability = task_ability(name);
             !name.is_empty() && !abilities.iter().any(|list| list.contains(&ability))
         };
-        let names = lanes.keys().map(|lane| lane.needs.function()).filter(is_missing);
+        let names = lanes.keys().map(|lane| lane.needs.task()).filter(is_missing);
         let before = std::mem::replace(&mut self.missing, names.map(str::to_owned).collect());
         self.next_check = Some(now + CHECK_INTERVAL);
 
@@ -62,19 +62,19 @@ mod tests {
 
     use super::*;
     use crate::tasks::master::backlog::lanes::LaneKey;
-    use crate::tasks::model::isolation::TaskKind;
+    use crate::tasks::model::isolation::JobKind;
 
     #[test]
-    fn function_is_reported_once_if_it_stays_unknown() {
+    fn task_is_reported_once_if_it_stays_unknown() {
         let mut backlog = Backlog::new(16, 1_024, 0);
-        let mut unknown = UnknownFunctions::default();
+        let mut unknown = UnknownTasks::default();
         for needs in [&["typo()"][..], &["late()"], &["add()", "gpu"]] {
             let needs = needs.iter().map(|need| (*need).to_owned()).collect::<Vec<_>>().into();
             backlog.lanes.entry(&Arc::new(LaneKey {
                 hash: 0,
                 needs,
                 needs_master: false,
-                kind: TaskKind::New,
+                kind: JobKind::New,
                 needs_own_process: false,
                 is_fair: false,
             }));

@@ -26,8 +26,8 @@ const WORK_PER_YIELD: usize = 256;
 
 /// The master's requests during one connection.
 struct Traffic<'a, Fetch: Future> {
-    /// The reads of waiting tasks. The session paces them itself, and the next scan makes them
-    /// obsolete. They end in order, so that no task enters the backlog before an older one of its
+    /// The reads of waiting jobs. The session paces them itself, and the next scan makes them
+    /// obsolete. They end in order, so that no job enters the backlog before an older one of its
     /// key.
     fetches: FuturesOrdered<Fetch>,
     in_flight: InFlight<'a>,
@@ -89,7 +89,7 @@ impl LeaderLoop<'_> {
         let mut clock = self.clock.subscribe();
         let mut work = 0;
 
-        // Tasks that were submitted during the scan must be ranked together with the listed ones.
+        // Jobs that were submitted during the scan must be ranked together with the listed ones.
         self.handle_events(scheduler, &mut watch, &mut out);
         loop {
             if !traffic.disconnected {
@@ -100,11 +100,11 @@ impl LeaderLoop<'_> {
             for action in out.drain(..) {
                 match action {
                     Action::Emit(event) => self.events.push(event),
-                    Action::Fetch(tasks) => {
-                        for (task, generation) in tasks {
-                            let record = watch.arrivals.take(&task);
-                            let bytes = scheduler.backlog.record_size(&task);
-                            let fetch = requests.fetch(task, generation, record, bytes);
+                    Action::Fetch(jobs) => {
+                        for (job, generation) in jobs {
+                            let record = watch.arrivals.take(&job);
+                            let bytes = scheduler.backlog.record_size(&job);
+                            let fetch = requests.fetch(job, generation, record, bytes);
                             traffic.fetches.push_back(fetch);
                         }
                     }
@@ -165,8 +165,8 @@ impl LeaderLoop<'_> {
             },
             Some(reply) = in_flight.next() => received.replies.push(reply),
             Some(reply) = fetches.next() => received.replies.push(reply),
-            Some(Answer { task, worker }) = self.answers.next(), if is_connected => {
-                scheduler.on_answer(&task, worker);
+            Some(Answer { job, worker }) = self.answers.next(), if is_connected => {
+                scheduler.on_answer(&job, worker);
             }
             reading = clock.next(scheduler.needs_clock()) => scheduler.follow_clock(&reading),
             Some(()) = timer_expired, if is_connected => {}
@@ -191,7 +191,7 @@ impl LeaderLoop<'_> {
         scheduler.is_muted = self.is_muted.load(Ordering::Relaxed);
 
         // Every event that the server sent before one of the replies is queued by now, and must be
-        // applied before that reply. `HiddenTasks` would count a queued event as missed.
+        // applied before that reply. `HiddenJobs` would count a queued event as missed.
         if let Some((event, record)) = received.event {
             self.handle_event(scheduler, watch, &event, record, out);
         }

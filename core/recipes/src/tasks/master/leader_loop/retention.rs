@@ -1,4 +1,4 @@
-//! Applies the retention of each task, and starts over whenever a worker changes one.
+//! Applies the retention of each job, and starts over whenever a worker changes one.
 
 use std::convert::Infallible;
 use std::future::pending;

@@ -61,7 +61,7 @@ struct Window {
     offers: u32,
     /// The number of further offers that the latest write includes.
     reserved: u32,
-    /// The generation of the task whose multi contains the latest write, until that multi succeeds.
+    /// The generation of the job whose multi contains the latest write, until that multi succeeds.
     written_with: Option<u64>,
     /// Whether the znode exists once the writes in flight have been applied.
     is_stored: bool,
@@ -189,7 +189,7 @@ impl Windows {
         self.get(&limit.key, limit.period_ms).map_or(0, Window::total)
     }
 
-    /// Counts the offer of the task with the given generation. Returns the write that must be part
+    /// Counts the offer of the job with the given generation. Returns the write that must be part
     /// of its multi, unless the stored record has a reservation for it.
     pub(super) fn offer(
         &mut self,

@@ -5,14 +5,14 @@ use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::limiter::WindowWrite;
 use crate::tasks::master::step::Step;
 use crate::tasks::model::deadlines::Overdue;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// An action for the leader loop to execute.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Action {
-    /// Reads waiting tasks, each of which is given with its generation.
-    Fetch(Vec<(TaskId, u64)>),
-    /// Reads the headers of listed tasks.
+    /// Reads waiting jobs, each of which is given with its generation.
+    Fetch(Vec<(JobId, u64)>),
+    /// Reads the headers of listed jobs.
     FetchPage(PageRequest),
     Assign {
         worker: String,
@@ -27,52 +27,52 @@ pub(crate) enum Action {
     WriteWindows(Vec<WindowWrite>),
     /// Creates the parent znode of all windows.
     CreateWindowParent,
-    /// Reads the pauses and limits of all functions.
+    /// Reads the pauses and limits of all tasks.
     ReadControls,
     ReadWorker {
         worker: String,
     },
     /// Sets a worker's capacity to 0 and reads its registration again. The worker restores its
-    /// capacity once it is able to start tasks.
+    /// capacity once it is able to start jobs.
     SuspendWorker {
         worker: String,
     },
-    /// Reads a worker's start record, and then the czxids of the offers for `tasks`.
+    /// Reads a worker's start record, and then the czxids of the offers for `jobs`.
     ReadStarts {
         worker: String,
-        tasks: Vec<TaskId>,
+        jobs: Vec<JobId>,
     },
     /// Returns an offer to the queue, unless it has been started.
     Withdraw {
         worker: String,
-        task: TaskId,
+        job: JobId,
     },
     /// Reads the terms of an assignment that this master did not create.
     ReadAssignment {
         worker: String,
-        task: TaskId,
+        job: JobId,
     },
-    /// Reclaims a task from a worker that has vanished.
+    /// Reclaims a job from a worker that has vanished.
     Reclaim {
         worker: String,
-        task: TaskId,
+        job: JobId,
     },
-    /// Reclaims a task from a worker that has missed a deadline.
+    /// Reclaims a job from a worker that has missed a deadline.
     ReclaimOverdue(Overdue),
     /// Makes a round trip to the server, to ensure that no progress event is still in flight.
     CheckProgress(Overdue),
-    /// Creates a dead letter for a task that has missed its start deadline.
+    /// Creates a dead letter for a job that has missed its start deadline.
     Expire(Expired),
-    /// Looks up, completes or fails a task of a workflow.
+    /// Looks up, completes or fails a job of a workflow.
     RunStep(Step),
     ReadDead {
-        task: TaskId,
+        job: JobId,
     },
-    /// Reads and reports the outcome of a task. This is needed for tasks that a worker held at the
+    /// Reads and reports the outcome of a job. This is needed for jobs that a worker held at the
     /// time when the master lost its connection.
     ReadOutcome {
         worker: String,
-        task: TaskId,
+        job: JobId,
     },
     /// Creates the parent znode of a worker's assignments.
     CreateAssignmentParent {
@@ -96,10 +96,10 @@ pub(crate) enum AssignFailure {
     WindowExists(String),
     /// The znode of this key's window or its parent is missing.
     WindowMissing(String),
-    /// The task was modified and must be read again.
-    TaskChanged,
-    /// The task is no longer waiting.
-    TaskGone,
+    /// The job was modified and must be read again.
+    JobChanged,
+    /// The job is no longer waiting.
+    JobGone,
     /// Another assignment of the same multi or of an earlier one has failed.
     RolledBack,
     /// The server rejected the request for another reason, such as a full quota. The scheduler

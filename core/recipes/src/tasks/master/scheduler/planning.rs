@@ -1,4 +1,4 @@
-//! Matches the waiting tasks with workers.
+//! Matches the waiting jobs with workers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,47 +10,47 @@ use crate::tasks::master::event::MasterEvent;
 use crate::tasks::master::strategy::Strategy;
 use crate::tasks::master::workers::{AssignmentTerms, Eligible, choose};
 use crate::tasks::model::placement::RECONSIDER_INTERVAL;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// The longest time for which the scheduler assigns nothing because it is still reading the
-/// priorities of the waiting tasks, or the payloads of the first ones.
+/// priorities of the waiting jobs, or the payloads of the first ones.
 pub(super) const MAX_RANKING_DELAY: Duration = Duration::from_secs(5);
 
 /// The maximum number of assignments in one pass, which keeps the master from occupying its thread
 /// for long. The replies to these assignments cause the next pass.
 const MAX_ASSIGNMENTS_PER_PASS: usize = 1_024;
 
-/// The outcome of looking for a worker for a task.
+/// The outcome of looking for a worker for a job.
 enum Match {
     Worker(String),
     /// The strategy or the application chose none of the eligible workers.
     Declined,
-    /// A capable worker has room, but may not receive this task yet.
+    /// A capable worker has room, but may not receive this job yet.
     Deferred,
-    /// The task must not start beside a cancelled handler that is still running.
-    Overlapping(TaskId),
-    /// The task's record must be read again.
+    /// The job must not start beside a cancelled handler that is still running.
+    Overlapping(JobId),
+    /// The job's record must be read again.
     Uncached,
     /// No capable worker has room, or the application has not chosen a worker yet.
     Waiting,
 }
 
 impl Scheduler {
-    /// Assigns ready tasks to eligible workers in backlog order, and prefetches further tasks.
+    /// Assigns ready jobs to eligible workers in backlog order, and prefetches further jobs.
     /// Without a strategy, it asks the application to choose each worker.
     pub(crate) fn plan(&mut self, strategy: Option<&dyn Strategy>, out: &mut Vec<Action>) {
         if std::mem::take(&mut self.has_service_changed) {
-            self.backlog.serve(&self.workers.regroup(), &self.functions.held());
-            if self.functions.begin_read() {
+            self.backlog.serve(&self.workers.regroup(), &self.tasks.held());
+            if self.tasks.begin_read() {
                 out.push(Action::ReadControls);
             }
         }
 
-        let is_assigned = |task: &TaskId| self.owners.current(task).is_some();
+        let is_assigned = |job: &JobId| self.owners.current(job).is_some();
         let steps = self.graph.next_steps(&mut self.backlog, is_assigned, self.now);
         out.extend(steps.into_iter().map(Action::RunStep));
         self.apply_limits();
-        self.requests.retain(|task, generation| self.backlog.is_current(task, generation));
+        self.requests.retain(|job, generation| self.backlog.is_current(job, generation));
         self.workers.retain_reservations(|lane| self.backlog.is_open(lane));
 
         self.replan_at = None;
@@ -59,13 +59,13 @@ impl Scheduler {
             self.assign_once_ranked(read_progress, strategy, out);
         }
 
-        for name in self.unknown_functions.check(&self.backlog, self.now) {
+        for name in self.unknown_tasks.check(&self.backlog, self.now) {
             tracing::warn!(name, "no worker has a function with this name; its tasks are waiting");
         }
         let reads = self.deadlines.next_reads().into_iter();
-        out.extend(reads.map(|(worker, tasks)| Action::ReadStarts { worker, tasks }));
+        out.extend(reads.map(|(worker, jobs)| Action::ReadStarts { worker, jobs }));
         self.graph.pins().set_read_progress(read_progress);
-        // Every waiting task must be read, because any of them could have the highest priority.
+        // Every waiting job must be read, because any of them could have the highest priority.
         out.extend(self.backlog.next_page().map(Action::FetchPage));
         let fetches = self.backlog.next_reads(READY_BYTES);
         if !fetches.is_empty() {
@@ -74,14 +74,14 @@ impl Scheduler {
         self.backlog.check_invariants();
     }
 
-    /// Assigns tasks, unless the scheduler must first read the backlog or wait after a rejection.
+    /// Assigns jobs, unless the scheduler must first read the backlog or wait after a rejection.
     fn assign_once_ranked(
         &mut self,
         read_progress: ReadProgress,
         strategy: Option<&dyn Strategy>,
         out: &mut Vec<Action>,
     ) {
-        // Only the tasks that were known when the ranking began are awaited. A busy queue always
+        // Only the jobs that were known when the ranking began are awaited. A busy queue always
         // has newer ones that are unread.
         let (known, deadline) =
             *self.ranking.get_or_insert((read_progress, self.now + MAX_RANKING_DELAY));
@@ -98,20 +98,20 @@ impl Scheduler {
         }
     }
 
-    /// Passes the room of the limits to the backlog. Returns `true` if a task may have become
+    /// Passes the room of the limits to the backlog. Returns `true` if a job may have become
     /// eligible.
     fn apply_limits(&mut self) -> bool {
         let changed = self.limiter.take_changed();
         self.backlog.apply_limits(changed, |limit| self.limiter.room(limit), self.now)
     }
 
-    /// Assigns tasks in the backlog's order, until no worker with room can take another.
+    /// Assigns jobs in the backlog's order, until no worker with room can take another.
     ///
     /// A candidate that cannot be assigned must leave the pass, or the selection would return it
-    /// again. The branches differ in what leaves with it. If later tasks of its lane must not
+    /// again. The branches differ in what leaves with it. If later jobs of its lane must not
     /// overtake it, the whole lane leaves. If the obstacle is the candidate's own, they continue.
     fn assign_ready(&mut self, strategy: Option<&dyn Strategy>, out: &mut Vec<Action>) {
-        if !self.backlog.has_served_tasks() {
+        if !self.backlog.has_served_jobs() {
             return;
         }
         self.workers.share_prefetch();
@@ -120,7 +120,7 @@ impl Scheduler {
         self.rank(&mut selection);
 
         let mut assigned = 0;
-        // While a task's payload is fetched, later tasks must not use up the room of its key.
+        // While a job's payload is fetched, later jobs must not use up the room of its key.
         let mut fetching = BTreeSet::new();
         while assigned < MAX_ASSIGNMENTS_PER_PASS
             && let Some(candidate) = selection.next(&self.backlog)
@@ -140,13 +140,13 @@ impl Scheduler {
                     // must be renewed before the next candidate.
                     if self.apply_limits() {
                         selection.begin(&self.backlog, self.workers.groups_with_room());
-                    } else if self.backlog.has_served_tasks() && !self.workers.has_room(&worker) {
+                    } else if self.backlog.has_served_jobs() && !self.workers.has_room(&worker) {
                         selection.narrow(&self.backlog, self.workers.groups_with_room());
                     }
                     self.rank(&mut selection);
                 }
                 Match::Declined => {
-                    // A declined task keeps its place, so its lane waits. A promoted task is ahead
+                    // A declined job keeps its place, so its lane waits. A promoted job is ahead
                     // of its place, so it loses the promotion instead of blocking its lane.
                     self.workers.reservations.remove(&candidate.lane);
                     if candidate.is_promotion() {
@@ -162,16 +162,16 @@ impl Scheduler {
                     self.replan_at = Some(self.now + RECONSIDER_INTERVAL);
                     selection.refuse(&candidate);
                 }
-                Match::Overlapping(task) => {
-                    // Only this task must wait, for as long as a handler runs. It leaves its lane,
-                    // which brings the next task to the front, also within its limit.
-                    self.backlog.postpone(&task, self.now + RECONSIDER_INTERVAL);
+                Match::Overlapping(job) => {
+                    // Only this job must wait, for as long as a handler runs. It leaves its lane,
+                    // which brings the next job to the front, also within its limit.
+                    self.backlog.postpone(&job, self.now + RECONSIDER_INTERVAL);
                     self.apply_limits();
                     self.rank(&mut selection);
                 }
                 Match::Uncached => {
-                    // The read ends soon, so the task keeps its place in its lane and its limit.
-                    // A promoted task holds back no other lane, because it is ahead of its place.
+                    // The read ends soon, so the job keeps its place in its lane and its limit.
+                    // A promoted job holds back no other lane, because it is ahead of its place.
                     if !candidate.is_promotion()
                         && let Some(key) = self.backlog.limit_key(&candidate)
                     {
@@ -180,17 +180,16 @@ impl Scheduler {
                     selection.await_record(&mut self.backlog, &candidate);
                 }
                 // A free slot or the application's answer causes the next pass. Until then, no
-                // later task of the lane may start.
+                // later job of the lane may start.
                 Match::Waiting => selection.skip_lane(&candidate),
             }
         }
         self.selection = Some(selection);
     }
 
-    /// Ranks the tasks whose functions have not reached their limits.
+    /// Ranks the jobs whose tasks have not reached their limits.
     fn rank(&mut self, selection: &mut Selection) {
-        let has_room =
-            |lane: &LaneId| self.functions.has_room(lane.needs.function(), &self.limiter);
+        let has_room = |lane: &LaneId| self.tasks.has_room(lane.needs.task(), &self.limiter);
         self.workers.retain_reservations(has_room);
         selection.rank(&mut self.backlog, has_room, self.now);
     }
@@ -207,10 +206,10 @@ impl Scheduler {
 
         let heads = self.workers.states.values().filter_map(|state| state.head.as_ref());
         let follows = ready.head.scheduling.follows;
-        if follows.is_some_and(|task| self.owners.current(&task.expand()).is_some())
+        if follows.is_some_and(|job| self.owners.current(&job.expand()).is_some())
             || ready.head.awaits_handler(heads)
         {
-            return Match::Overlapping(ready.task.clone());
+            return Match::Overlapping(ready.job.clone());
         }
 
         let groups = self.backlog.capable_groups(candidate);
@@ -229,7 +228,7 @@ impl Scheduler {
                 out.push(Action::Emit(MasterEvent::Asked(question)));
                 Match::Waiting
             }
-            Choice::Pending if self.requests.is_declined(&ready.task) => Match::Declined,
+            Choice::Pending if self.requests.is_declined(&ready.job) => Match::Declined,
             Choice::Pending => Match::Waiting,
         }
     }
@@ -249,27 +248,26 @@ impl Scheduler {
         };
 
         // An ordinary assignment runs at once, and an offer only after its start is recorded.
-        let function_limit = self.functions.limit(lane.needs.function());
-        let is_ordinary =
-            function_limit.is_none() && ready.head.may_be_ordinary(ready.payload.len());
+        let task_limit = self.tasks.limit(lane.needs.task());
+        let is_ordinary = task_limit.is_none() && ready.head.may_be_ordinary(ready.payload.len());
         let shares_token =
             is_ordinary && state.head.as_ref().is_some_and(|head| head.shares_tokens);
-        ready.head.options.exclusive |= function_limit.is_some_and(|limit| limit.max_running > 0);
+        ready.head.options.exclusive |= task_limit.is_some_and(|limit| limit.max_running > 0);
         ready.head.scheduling.ordinary = is_ordinary;
         ready.head.scheduling.offer = !is_ordinary;
 
-        // The task counts against its worker and its limits before the multi is sent, so that the
+        // The job counts against its worker and its limits before the multi is sent, so that the
         // next candidate cannot take the same room. `on_assign_reply` undoes this on a rejection.
         let number = ready.head.scheduling.next_assignment();
         let generation = ready.generation;
         let terms = AssignmentTerms { number, generation, ..AssignmentTerms::from(&*ready.head) };
         if terms.is_offer {
-            state.downloads.insert(&ready.task, ready.payload.len());
+            state.downloads.insert(&ready.job, ready.payload.len());
         }
-        state.occupy(&ready.task, &terms, self.now);
-        state.pending.insert(ready.task.clone(), terms);
-        let limits = ready.limit.iter().chain(function_limit);
-        let windows = self.limiter.acquire(&ready.task, generation, worker, limits, self.now);
+        state.occupy(&ready.job, &terms, self.now);
+        state.pending.insert(ready.job.clone(), terms);
+        let limits = ready.limit.iter().chain(task_limit);
+        let windows = self.limiter.acquire(&ready.job, generation, worker, limits, self.now);
         let precedence = candidate.precedence;
         let worker = worker.to_owned();
         out.push(Action::Assign { worker, ready, windows, precedence, shares_token });

@@ -8,19 +8,19 @@ use tokio::time::Instant;
 use super::{Action, FETCH_WINDOW, READY_BYTES, Scheduler};
 use crate::tasks::master::backlog::Backlog;
 use crate::tasks::master::event::MasterEvent;
-use crate::tasks::master::functions::FunctionControls;
+use crate::tasks::master::functions::TaskControls;
 use crate::tasks::master::graph::Graph;
 use crate::tasks::master::workers::{AssignmentTerms, WorkerState};
 use crate::tasks::operations::controls::Controls;
 use crate::tasks::record::window::WindowRecord;
-use crate::tasks::record::{TaskId, WorkerHead};
+use crate::tasks::record::{JobId, WorkerHead};
 
 /// The details of an assignment that a scan found.
 #[derive(Clone, Debug)]
 pub(crate) struct FoundAssignment {
     pub(crate) czxid: i64,
     pub(crate) terms: AssignmentTerms,
-    /// How long the worker has held the task, according to the servers' clock.
+    /// How long the worker has held the job, according to the servers' clock.
     pub(crate) age: Duration,
     /// The zxid of the attempt's latest progress report, if it has a heartbeat timeout.
     pub(crate) reported: Option<i64>,
@@ -30,7 +30,7 @@ pub(crate) struct FoundAssignment {
 #[derive(Debug)]
 pub(crate) struct ListedAssignment {
     pub(crate) worker: String,
-    pub(crate) task: TaskId,
+    pub(crate) job: JobId,
     /// `None` if the assignment was deleted during the scan. The watch event for that deletion is
     /// still pending.
     pub(crate) found: Option<FoundAssignment>,
@@ -39,7 +39,7 @@ pub(crate) struct ListedAssignment {
 /// The state of the queue, which the master reads when it is elected and after every reconnect.
 #[derive(Debug)]
 pub(crate) struct QueueSnapshot {
-    /// The waiting tasks, none of which has been read yet.
+    /// The waiting jobs, none of which has been read yet.
     pub(crate) backlog: Backlog,
     /// The live workers, each with the czxid of its registration and its record. The record is
     /// `None` if it is invalid.
@@ -71,7 +71,7 @@ impl Default for QueueSnapshot {
 }
 
 impl Scheduler {
-    /// Releases the memory of the waiting tasks, which the next scan reads again.
+    /// Releases the memory of the waiting jobs, which the next scan reads again.
     pub(crate) fn clear_backlog(&mut self) {
         self.backlog.clear();
         self.graph = Graph::default();
@@ -82,9 +82,9 @@ impl Scheduler {
         self.disconnected_at.get_or_insert(since);
     }
 
-    /// Reads a waiting task again after a delay, because the server has rejected a read.
-    pub(crate) fn on_read_rejected(&mut self, task: &TaskId, generation: u64) {
-        self.backlog.on_read_rejected(task, generation, self.now);
+    /// Reads a waiting job again after a delay, because the server has rejected a read.
+    pub(crate) fn on_read_rejected(&mut self, job: &JobId, generation: u64) {
+        self.backlog.on_read_rejected(job, generation, self.now);
     }
 
     /// Builds a scheduler from a scan of the queue.
@@ -101,7 +101,7 @@ impl Scheduler {
     ) -> Scheduler {
         let mut scheduler = Scheduler {
             backlog: scan.backlog,
-            functions: FunctionControls::new(scan.controls),
+            tasks: TaskControls::new(scan.controls),
             is_paused: scan.is_paused,
             ..Scheduler::new(now)
         };
@@ -112,36 +112,36 @@ impl Scheduler {
 
         // The limiter must know the assignments before it is restored, because it treats those
         // that only `before` has as ended.
-        for ListedAssignment { worker, task, found } in &scan.assignments {
+        for ListedAssignment { worker, job, found } in &scan.assignments {
             let Some(FoundAssignment { terms, .. }) = found else { continue };
-            scheduler.graph.on_assigned(task, &terms.links, now);
-            scheduler.adopt(task, worker, terms, terms.is_offer);
+            scheduler.graph.on_assigned(job, &terms.links, now);
+            scheduler.adopt(job, worker, terms, terms.is_offer);
         }
         scheduler.limiter.restore(&scan.windows, &before.limiter, now);
 
         // The workers come first, because `track` ignores the assignment of an unknown worker.
         scheduler.restore_workers(&scan.workers, before, out);
-        for ListedAssignment { worker, task, found } in scan.assignments {
+        for ListedAssignment { worker, job, found } in scan.assignments {
             // If an assignment predates the worker's registration, it belongs to an earlier worker
             // that had the same ID.
             let registered = scan.workers.get(&worker).map(|(registered, _)| *registered);
             let is_newer = |registered| found.as_ref().is_none_or(|found| registered < found.czxid);
             if registered.is_some_and(is_newer) {
-                if !before.is_owner(&worker, &task) {
-                    let task = task.clone();
+                if !before.is_owner(&worker, &job) {
+                    let job = job.clone();
                     let worker = worker.clone();
-                    out.push(Action::Emit(MasterEvent::Assigned { task, worker }));
+                    out.push(Action::Emit(MasterEvent::Assigned { task: job, worker }));
                 }
                 if let Some(found) = found {
                     let age = if gap.is_some() { Duration::ZERO } else { found.age };
-                    scheduler.track(&worker, &task, &found.terms, age);
+                    scheduler.track(&worker, &job, &found.terms, age);
                     let gap = gap.unwrap_or_default();
-                    scheduler.deadlines.resume(&task, &before.deadlines, gap, found.reported, now);
+                    scheduler.deadlines.resume(&job, &before.deadlines, gap, found.reported, now);
                     scheduler.deadlines.mark_outdated(&worker);
                 }
-                scheduler.record_owner(worker, task);
+                scheduler.record_owner(worker, job);
             } else {
-                scheduler.add_orphan(worker, task, out);
+                scheduler.add_orphan(worker, job, out);
             }
         }
 
@@ -183,15 +183,15 @@ impl Scheduler {
         }
     }
 
-    /// Asks for the outcome of each task that was assigned in `before`, and is now neither assigned
+    /// Asks for the outcome of each job that was assigned in `before`, and is now neither assigned
     /// nor waiting. The assignments must have been restored first.
     fn read_missed_outcomes(&mut self, before: &Scheduler, out: &mut Vec<Action>) {
-        let orphans: BTreeSet<&TaskId> = self.orphans.iter().map(|(_, task)| task).collect();
-        for (task, worker) in before.owners.iter() {
-            let known = self.owners.current(task).is_some() || self.backlog.contains(task);
-            if !known && !orphans.contains(task) {
-                self.pending_outcomes.insert(task.clone());
-                out.push(Action::ReadOutcome { worker: worker.clone(), task: task.clone() });
+        let orphans: BTreeSet<&JobId> = self.orphans.iter().map(|(_, job)| job).collect();
+        for (job, worker) in before.owners.iter() {
+            let known = self.owners.current(job).is_some() || self.backlog.contains(job);
+            if !known && !orphans.contains(job) {
+                self.pending_outcomes.insert(job.clone());
+                out.push(Action::ReadOutcome { worker: worker.clone(), job: job.clone() });
             }
         }
     }

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use crate::tasks::operations::clock::poller::ClockReadings;
 
 /// The smallest change of the offset that counts as a step, in milliseconds. It exceeds the usual
-/// error of a reading, and is the most by which a smaller step can delay a task.
+/// error of a reading, and is the most by which a smaller step can delay a job.
 const MIN_STEP_MS: u64 = 200;
 
 /// Compares the readings of the servers' clock with the times on which the sleeps are based.

@@ -19,9 +19,9 @@ const CORRECTION_MS: i64 = 3 * 3_600_000;
 /// The way in which a schedule continues although the clock has not reached its next due time.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Continuation {
-    /// The task for the next due time is submitted now.
+    /// The job for the next due time is submitted now.
     Early,
-    /// The schedule restarts at `since`, and the task for `due` is submitted now.
+    /// The schedule restarts at `since`, and the job for `due` is submitted now.
     Restart { since: i64, due: i64 },
 }
 

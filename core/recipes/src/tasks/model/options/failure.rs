@@ -1,4 +1,4 @@
-//! The options of the task that `on_failure` submits, which the failing task carries in its links.
+//! The options of the job that `on_failure` submits, which the failing job carries in its links.
 
 use pinfold_client::Error;
 use serde_json::{Map, Value, json};
@@ -7,13 +7,13 @@ use super::TaskOptions;
 use super::key_policy::KeyPolicy;
 use crate::base::payload::MAX_PAYLOAD;
 use crate::base::session::invalid_argument;
-use crate::tasks::record::{StoredOptions, TaskHead};
+use crate::tasks::record::{JobHead, StoredOptions};
 
 /// The maximum size of the stored options, in bytes of JSON.
 const MAX_STORED_BYTES: usize = 4_096;
 
 impl TaskOptions {
-    /// Validates the options of the `on_failure` task, and returns those that are not defaults.
+    /// Validates the options of the `on_failure` job, and returns those that are not defaults.
     pub(super) fn stored_failure_options(&self) -> Result<Map<String, Value>, Error> {
         let Some(options) = &self.on_failure_options else { return Ok(Map::new()) };
         let invalid = |problem: &str| {
@@ -46,7 +46,7 @@ impl TaskOptions {
 }
 
 impl StoredOptions {
-    /// Returns the options of the `on_failure` task, unless all are defaults or one is invalid.
+    /// Returns the options of the `on_failure` job, unless all are defaults or one is invalid.
     pub(super) fn failure_options(&self) -> Option<TaskOptions> {
         let stored = self.links.on_failure_options();
         if stored.is_empty() {
@@ -55,11 +55,11 @@ impl StoredOptions {
         serde_json::from_value(stored.into()).ok()
     }
 
-    /// Returns the header and the key policy of the `on_failure` task, submitted at `now_ms`.
+    /// Returns the header and the key policy of the `on_failure` job, submitted at `now_ms`.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the stored options have been edited and are no longer valid.
-    pub(crate) fn failure_head(&self, now_ms: i64) -> Result<(TaskHead, KeyPolicy), Error> {
+    pub(crate) fn failure_head(&self, now_ms: i64) -> Result<(JobHead, KeyPolicy), Error> {
         let options: TaskOptions = serde_json::from_value(self.links.on_failure_options().into())
             .map_err(|error| invalid_argument(error.to_string()))?;
         let options = options.name(self.links.on_failure());

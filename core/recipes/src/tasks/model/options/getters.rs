@@ -7,7 +7,7 @@ use super::TaskOptions;
 use crate::tasks::record::key_limit::KeyLimit;
 
 impl TaskOptions {
-    /// Returns the name of the function, or `None` for a worker's unnamed function.
+    /// Returns the name of the task, or `None` for a worker's unnamed task.
     pub fn get_name(&self) -> Option<&str> {
         self.name.as_deref()
     }
@@ -52,7 +52,7 @@ impl TaskOptions {
         self.backoff_jitter
     }
 
-    /// Returns how long the task may wait for a worker, or `None` if there is no limit.
+    /// Returns how long the job may wait for a worker, or `None` if there is no limit.
     pub fn get_schedule_to_start(&self) -> Option<Duration> {
         duration_if_set(self.schedule_to_start_ms)
     }
@@ -72,7 +72,7 @@ impl TaskOptions {
         duration_if_set(self.keep_result_ms)
     }
 
-    /// Returns `true` if the last attempt may share a process with other tasks.
+    /// Returns `true` if the last attempt may share a process with other jobs.
     pub fn get_share_last_attempt(&self) -> bool {
         self.share_last_attempt
     }
@@ -93,12 +93,12 @@ impl TaskOptions {
         &self.metadata
     }
 
-    /// Returns the name of the function that a failure submits, if there is one.
+    /// Returns the name of the task that a failure submits, if there is one.
     pub fn get_on_failure(&self) -> Option<&str> {
         text_if_set(&self.on_failure)
     }
 
-    /// Returns the options of the task that a failure submits, if any are set.
+    /// Returns the options of the job that a failure submits, if any are set.
     pub fn get_on_failure_options(&self) -> Option<&TaskOptions> {
         self.on_failure_options.as_deref()
     }

@@ -1,14 +1,14 @@
 //! The options that decide what a submission does if its idempotence key is in use.
 
-/// How long an idempotence key makes a submission return the task that has the key.
+/// How long an idempotence key makes a submission return the job that has the key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum KeyUntil {
-    /// Until the task's first attempt starts.
+    /// Until the job's first attempt starts.
     Started,
-    /// Until the task has a result or a dead letter.
+    /// Until the job has a result or a dead letter.
     Finished,
-    /// Until the task's result or dead letter is deleted. A dead letter holds the key for no longer
+    /// Until the job's result or dead letter is deleted. A dead letter holds the key for no longer
     /// than a result would have been kept.
     #[default]
     Deleted,
@@ -29,14 +29,14 @@ impl KeyUntil {
     }
 }
 
-/// The options of one submitted task that apply if its key exists.
+/// The options of one submitted job that apply if its key exists.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct KeyPolicy {
     pub(crate) until: KeyUntil,
     pub(crate) replaces: bool,
 }
 
-/// How far the task that has a key has come.
+/// How far the job that has a key has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HolderStage {
     /// No attempt has counted yet.
@@ -45,19 +45,19 @@ pub(crate) enum HolderStage {
     Finished,
 }
 
-/// The effect of a submission on the task that already has its key.
+/// The effect of a submission on the job that already has its key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum KeyDecision {
-    /// It returns that task unchanged.
+    /// It returns that job unchanged.
     Keep,
-    /// It overwrites that task, which keeps its ID.
+    /// It overwrites that job, which keeps its ID.
     Replace,
-    /// It creates a new task, which then has the key.
+    /// It creates a new job, which then has the key.
     TakeOver,
 }
 
 impl KeyPolicy {
-    /// The policy of a schedule's tasks.
+    /// The policy of a schedule's jobs.
     pub(crate) const SCHEDULED: KeyPolicy =
         KeyPolicy { until: KeyUntil::Finished, replaces: false };
 

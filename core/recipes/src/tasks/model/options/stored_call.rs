@@ -8,9 +8,9 @@ use serde_json::{Map, Value, json};
 
 use super::{TaskOptions, input_id};
 use crate::base::session::invalid_argument;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
-/// The ID of the task whose result or outcome replaces each placeholder, by JSON pointer.
+/// The ID of the job whose result or outcome replaces each placeholder, by JSON pointer.
 type Placeholders = BTreeMap<String, String>;
 
 #[derive(Serialize, Deserialize)]
@@ -41,7 +41,7 @@ impl TaskOptions {
         let mut options = self.changed();
         options.retain(|name, _| name != "name" && name != "max_waiting");
         let [inputs, outcomes] = [&self.inputs, &self.outcomes]
-            .map(|all| all.iter().map(|(at, task)| (at.clone(), task.to_string())).collect());
+            .map(|all| all.iter().map(|(at, job)| (at.clone(), job.to_string())).collect());
         json!(StoredCall { inputs, outcomes, options }).to_string()
     }
 
@@ -58,8 +58,8 @@ impl TaskOptions {
             let message = format!("unknown option {name:?}; a later release may have written it");
             return Err(invalid_argument(message));
         }
-        let parse = |all: Placeholders| -> Result<Vec<(String, TaskId)>, Error> {
-            all.into_iter().map(|(at, task)| Ok((at, input_id(&task)?.expand()))).collect()
+        let parse = |all: Placeholders| -> Result<Vec<(String, JobId)>, Error> {
+            all.into_iter().map(|(at, job)| Ok((at, input_id(&job)?.expand()))).collect()
         };
         let options: TaskOptions = serde_json::from_value(options.into()).map_err(invalid)?;
         Ok(TaskOptions { inputs: parse(inputs)?, outcomes: parse(outcomes)?, ..options })
@@ -105,8 +105,8 @@ mod tests {
             max_waiting: 0,
             metadata: [("tenant".into(), "north".into())].into(),
             after: vec!["t-0000000001".into()],
-            inputs: vec![("/0".into(), TaskId::from_sequence(2))],
-            outcomes: vec![("/1".into(), TaskId::from_sequence(3))],
+            inputs: vec![("/0".into(), JobId::from_sequence(2))],
+            outcomes: vec![("/1".into(), JobId::from_sequence(3))],
             on_failure: "alert".into(),
             share_last_attempt: true,
             fairness_key: "customer".into(),

@@ -8,7 +8,7 @@ use crate::base::payload::check_size_limit;
 use crate::base::session::invalid_argument;
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::model::options::key_policy::KeyPolicy;
-use crate::tasks::record::TaskHead;
+use crate::tasks::record::JobHead;
 use crate::tasks::record::row_id::RowId;
 
 /// The columns from which a relay submits a job.
@@ -25,7 +25,7 @@ pub struct Row {
 
 /// A row that has been decoded and validated.
 pub(crate) struct RowJob {
-    pub(crate) head: TaskHead,
+    pub(crate) head: JobHead,
     pub(crate) payload: Bytes,
     pub(crate) policy: KeyPolicy,
 }
@@ -83,7 +83,7 @@ fn validate(
     options: &TaskOptions,
     now_ms: i64,
     max_payload: usize,
-) -> Result<(TaskHead, KeyPolicy), Error> {
+) -> Result<(JobHead, KeyPolicy), Error> {
     check_size_limit("the payload", payload, max_payload)?;
     Ok((options.head(payload, now_ms, max_payload)?, options.key_policy()?))
 }
@@ -100,7 +100,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::tasks::record::TaskId;
+    use crate::tasks::record::JobId;
     use crate::{KeyLimit, MAX_PAYLOAD};
 
     fn row(payload: &str, options: &TaskOptions) -> Result<Row, Error> {
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn job_has_the_header_of_a_direct_submission() {
-        let task = |id| TaskId::parse(id).expect("a valid ID");
+        let job = |id| JobId::parse(id).expect("a valid ID");
         let options = TaskOptions::new()
             .name("send")
             .key("send:7")
@@ -118,8 +118,8 @@ mod tests {
             .limit(KeyLimit { max_running: 2, ..KeyLimit::default() })
             .metadata([("traceparent", "00-é")])
             .after(["t-0000000001"])
-            .inputs([("/0", task("t-0000000002"))])
-            .outcomes([("/1", task("t-0000000003"))])
+            .inputs([("/0", job("t-0000000002"))])
+            .outcomes([("/1", job("t-0000000003"))])
             .on_failure("report")
             .on_failure_options(TaskOptions::new().priority(4))
             .submit_once(true);

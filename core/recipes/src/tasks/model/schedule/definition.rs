@@ -11,25 +11,25 @@ use crate::base::session::invalid_argument;
 use crate::tasks::model::options::{TaskOptions, millis};
 use crate::tasks::model::schedule::due::{MissedTimes, Timing};
 
-/// The policy for a run that is due while the schedule's previous task is unfinished.
+/// The policy for a run that is due while the schedule's previous job is unfinished.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Overlap {
-    /// Submits the run's task regardless. This is the default.
+    /// Submits the run's job regardless. This is the default.
     #[default]
     Allow,
-    /// Skips the run if the previous task is waiting, running or waiting for a retry. A skipped run
+    /// Skips the run if the previous job is waiting, running or waiting for a retry. A skipped run
     /// is not made up for later.
     Skip,
 }
 
-/// The maximum payload size of a scheduled task, in bytes.
+/// The maximum payload size of a scheduled job, in bytes.
 ///
-/// The limit is half of [`crate::MAX_PAYLOAD`], because the multi that submits the task contains
-/// the payload twice: once in the task and once in the schedule.
+/// The limit is half of [`crate::MAX_PAYLOAD`], because the multi that submits the job contains
+/// the payload twice: once in the job and once in the schedule.
 pub const MAX_SCHEDULED_PAYLOAD: usize = 500_000;
 
-/// The definition of a recurring task, for [`crate::Schedules::add`].
+/// The definition of a recurring job, for [`crate::Schedules::add`].
 ///
 /// ```
 /// use pinfold_recipes::{MissedTimes, Overlap, ScheduleDefinition, TaskOptions};
@@ -42,7 +42,7 @@ pub const MAX_SCHEDULED_PAYLOAD: usize = 500_000;
 ///
 /// // Other languages pass a definition as JSON, in which null means the same as a missing field.
 /// let from_json: ScheduleDefinition = pinfold_recipes::from_json(br#"{
-///     "name": "nightly", "task": "report", "payload": "{}",
+///     "name": "nightly", "job": "report", "payload": "{}",
 ///     "cron": "30 2 * * *", "zone": "Europe/Berlin", "every_ms": null,
 ///     "missed": "skip", "skip_overlap": true, "options": {"max_attempts": 5}
 /// }"#)?;
@@ -91,14 +91,14 @@ impl ScheduleDefinition {
         ScheduleDefinition::new(name, Timing::Every { every_ms: millis(interval) })
     }
 
-    /// Sets the payload of each task, of at most [`MAX_SCHEDULED_PAYLOAD`] bytes. By default, it is
+    /// Sets the payload of each job, of at most [`MAX_SCHEDULED_PAYLOAD`] bytes. By default, it is
     /// empty.
     pub fn payload(self, payload: impl Into<Bytes>) -> ScheduleDefinition {
         ScheduleDefinition { payload: payload.into(), ..self }
     }
 
-    /// Sets the options of each task. They must not include a delay or a start time. A key needs
-    /// [`crate::KeyUntil::Finished`], and a due time is skipped while another task has it.
+    /// Sets the options of each job. They must not include a delay or a start time. A key needs
+    /// [`crate::KeyUntil::Finished`], and a due time is skipped while another job has it.
     pub fn options(self, options: TaskOptions) -> ScheduleDefinition {
         ScheduleDefinition { options, ..self }
     }
@@ -108,7 +108,7 @@ impl ScheduleDefinition {
         ScheduleDefinition { missed, ..self }
     }
 
-    /// Sets the policy for runs that are due while the schedule's previous task is unfinished.
+    /// Sets the policy for runs that are due while the schedule's previous job is unfinished.
     pub fn overlap(self, overlap: Overlap) -> ScheduleDefinition {
         ScheduleDefinition { overlap, ..self }
     }
@@ -118,17 +118,17 @@ impl ScheduleDefinition {
         &self.name
     }
 
-    /// Returns the rule that determines when a task is submitted.
+    /// Returns the rule that determines when a job is submitted.
     pub fn get_timing(&self) -> &Timing {
         &self.timing
     }
 
-    /// Returns the payload of each task.
+    /// Returns the payload of each job.
     pub fn get_payload(&self) -> &Bytes {
         &self.payload
     }
 
-    /// Returns the options of each task.
+    /// Returns the options of each job.
     pub fn get_options(&self) -> &TaskOptions {
         &self.options
     }
@@ -138,7 +138,7 @@ impl ScheduleDefinition {
         self.missed
     }
 
-    /// Returns the policy for runs that are due while the previous task is unfinished.
+    /// Returns the policy for runs that are due while the previous job is unfinished.
     pub fn get_overlap(&self) -> Overlap {
         self.overlap
     }

@@ -15,13 +15,13 @@ use crate::base::session::invalid_argument;
 /// The minimum interval of a schedule, in milliseconds.
 pub const MIN_EVERY_MS: u64 = 100;
 
-/// The maximum number of tasks that a schedule submits to catch up on missed due times.
+/// The maximum number of jobs that a schedule submits to catch up on missed due times.
 pub const MAX_CATCH_UP: usize = 1_000;
 
-/// How late a task can be, in milliseconds, before its due time counts as missed.
+/// How late a job can be, in milliseconds, before its due time counts as missed.
 ///
 /// This grace period gives a standby master time to take over. Within the grace period, the master
-/// submits the task regardless of the schedule's `MissedTimes` policy.
+/// submits the job regardless of the schedule's `MissedTimes` policy.
 pub(crate) const MISSED_AFTER_MS: i64 = 60_000;
 
 /// The names of the fields of a cron expression.
@@ -61,23 +61,23 @@ pub enum Timing {
     },
 }
 
-/// The policy for missed due times. A due time is missed if no master submits its task within one
+/// The policy for missed due times. A due time is missed if no master submits its job within one
 /// minute.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum MissedTimes {
-    /// Submits one task, for the most recent missed time. This is the default.
+    /// Submits one job, for the most recent missed time. This is the default.
     #[default]
     Once,
-    /// Submits a task for each missed due time. Only the most recent [`MAX_CATCH_UP`] due times are
+    /// Submits a job for each missed due time. Only the most recent [`MAX_CATCH_UP`] due times are
     /// considered.
     All,
-    /// Submits no tasks for missed times.
+    /// Submits no jobs for missed times.
     Skip,
 }
 
 impl MissedTimes {
-    /// Returns the maximum number of missed times for which a task is submitted.
+    /// Returns the maximum number of missed times for which a job is submitted.
     fn limit(self) -> usize {
         match self {
             MissedTimes::Once => 1,
@@ -97,7 +97,7 @@ pub(crate) enum DueTimes {
 /// The work that is pending for a schedule at a given time.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Plan {
-    /// The due times whose tasks must be submitted now, in ascending order.
+    /// The due times whose jobs must be submitted now, in ascending order.
     pub(crate) due: Vec<i64>,
     /// The next due time in the future, if there is one.
     pub(crate) next: Option<i64>,

@@ -1,5 +1,5 @@
 //! The format of a schedule's znode, which is a one-line JSON header followed by the payload of its
-//! tasks.
+//! jobs.
 
 use bytes::Bytes;
 use pinfold_client::{Error, Stat};
@@ -13,12 +13,12 @@ use crate::tasks::model::schedule::definition::{
 };
 use crate::tasks::model::schedule::due::{MissedTimes, Plan, Timing};
 use crate::tasks::record::compact::CompactId;
-use crate::tasks::record::{TaskHead, UnknownFields, is_default};
+use crate::tasks::record::{JobHead, UnknownFields, is_default};
 
 /// The flag of a schedule with [`Overlap::Skip`].
 ///
-/// Flags are stored in the submission ID of the task template, separated by spaces. Stored
-/// schedules have no other field for them. The master replaces the ID in every task.
+/// Flags are stored in the submission ID of the job template, separated by spaces. Stored
+/// schedules have no other field for them. The master replaces the ID in every job.
 const SKIP_OVERLAP: &str = "skip-overlap";
 
 /// The flag of a schedule that [`crate::Schedules::declare_definitions`] manages.
@@ -31,9 +31,9 @@ pub struct ScheduleStatus {
     pub name: String,
     /// The definition that was added under this name.
     pub schedule: ScheduleDefinition,
-    /// Whether the schedule is paused. A paused schedule submits no tasks.
+    /// Whether the schedule is paused. A paused schedule submits no jobs.
     pub is_paused: bool,
-    /// The last due time for which a task was submitted, in milliseconds since the Unix epoch.
+    /// The last due time for which a job was submitted, in milliseconds since the Unix epoch.
     /// `None` if there is none yet.
     pub last_ms: Option<i64>,
     /// The next due time, in milliseconds since the Unix epoch. It can be in the past if no master
@@ -48,16 +48,16 @@ pub(crate) struct ScheduleHead {
     pub(crate) timing: Timing,
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) missed: MissedTimes,
-    /// The template for the header of each task. The submission ID and time are filled in for each
-    /// task.
+    /// The template for the header of each job. The submission ID and time are filled in for each
+    /// job.
     #[serde(rename = "task")]
-    pub(crate) task: TaskHead,
+    pub(crate) job: JobHead,
     /// The starting point for computing due times, in milliseconds since the Unix epoch. If this
     /// field is absent, we use the modification time of the schedule's znode. That time comes from
     /// the servers' clock. Skipping a run moves this field to the run's due time.
     #[serde(rename = "since", default, skip_serializing_if = "is_default")]
     pub(crate) since_ms: i64,
-    /// The last due time for which a task was submitted, or 0 if there is none.
+    /// The last due time for which a job was submitted, or 0 if there is none.
     #[serde(rename = "last", default, skip_serializing_if = "is_default")]
     pub(crate) last_ms: i64,
     /// The UTC offset, in seconds, that the submitting master's time zone data gave for `last_ms`.
@@ -65,7 +65,7 @@ pub(crate) struct ScheduleHead {
     pub(crate) utc_offset_secs: Option<i32>,
     #[serde(rename = "paused", default, skip_serializing_if = "is_default")]
     pub(crate) is_paused: bool,
-    /// The earlier task that a retry has revived, until a master has seen it finished.
+    /// The earlier job that a retry has revived, until a master has seen it finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) retried: Option<CompactId>,
     #[serde(flatten)]
@@ -91,11 +91,11 @@ impl ScheduleRecord {
         check_size_limit("the payload of a schedule", &payload, MAX_SCHEDULED_PAYLOAD)?;
         timing.check(now_ms)?;
         let id = if overlap == Overlap::Skip { SKIP_OVERLAP } else { "" }.to_owned();
-        let task = TaskHead { id, ..options.head(&payload, now_ms, MAX_SCHEDULED_PAYLOAD)? };
+        let job = JobHead { id, ..options.head(&payload, now_ms, MAX_SCHEDULED_PAYLOAD)? };
         let head = ScheduleHead {
             timing,
             missed,
-            task,
+            job,
             since_ms: 0,
             last_ms: 0,
             utc_offset_secs: None,
@@ -132,12 +132,12 @@ impl ScheduleRecord {
     }
 
     pub(crate) fn mark_declared(&mut self) {
-        let flags = &mut self.head.task.id;
+        let flags = &mut self.head.job.id;
         *flags = format!("{flags} {DECLARED}").trim_start().to_owned();
     }
 
     fn has_flag(&self, flag: &str) -> bool {
-        self.head.task.id.split(' ').any(|stored| stored == flag)
+        self.head.job.id.split(' ').any(|stored| stored == flag)
     }
 
     /// Returns the work that is pending at `now_ms`. The plan is empty if the schedule is paused.
@@ -169,14 +169,14 @@ impl ScheduleRecord {
         self.head.since_ms.max(self.head.last_ms)
     }
 
-    /// Records that the task for `due` is submitted.
+    /// Records that the job for `due` is submitted.
     pub(crate) fn mark_submitted(&mut self, due: i64) -> Result<(), Error> {
         self.head.utc_offset_secs = self.head.timing.due_times(self.head.since_ms)?.utc_offset(due);
         self.head.last_ms = due;
         Ok(())
     }
 
-    /// Records that no task is submitted for `due`. The later due times stay the same.
+    /// Records that no job is submitted for `due`. The later due times stay the same.
     pub(crate) fn mark_skipped(&mut self, due: i64) {
         self.head.since_ms = due;
     }
@@ -191,7 +191,7 @@ impl ScheduleRecord {
     /// Returns this record as a replacement for `before`.
     ///
     /// The replacement inherits the last due time, the paused state and the unknown fields. If the
-    /// timing is unchanged, it also keeps the same due times. The task's unknown options belong to
+    /// timing is unchanged, it also keeps the same due times. The job's unknown options belong to
     /// its old definition, so they are kept only if its known options are unchanged.
     pub(crate) fn replacing(mut self, before: &ScheduleRecord) -> ScheduleRecord {
         let before = &before.head;
@@ -199,9 +199,9 @@ impl ScheduleRecord {
         head.is_paused = before.is_paused;
         head.retried = before.retried;
         head.unknown.clone_from(&before.unknown);
-        head.task.unknown.clone_from(&before.task.unknown);
-        if head.task != before.task {
-            head.task.unknown.clear();
+        head.job.unknown.clone_from(&before.job.unknown);
+        if head.job != before.job {
+            head.job.unknown.clear();
         }
 
         if head.timing == before.timing {
@@ -212,7 +212,7 @@ impl ScheduleRecord {
             head.utc_offset_secs = None;
         }
         // If the clock was set back, `last_ms` can be in the future. We keep the value anyway.
-        // Otherwise, the schedule could submit a second task for the same due time.
+        // Otherwise, the schedule could submit a second job for the same due time.
         head.last_ms = before.last_ms;
         self
     }
@@ -221,8 +221,8 @@ impl ScheduleRecord {
         let next_ms =
             self.plan(now_ms).ok().and_then(|plan| plan.due.first().copied().or(plan.next));
         let overlap = self.overlap();
-        let ScheduleHead { timing, missed, task, last_ms, is_paused, .. } = self.head;
-        let mut options = TaskOptions::from_head(&task);
+        let ScheduleHead { timing, missed, job, last_ms, is_paused, .. } = self.head;
+        let mut options = TaskOptions::from_head(&job);
         if options.key.is_some() {
             options = options.key_until(KeyPolicy::SCHEDULED.until);
         }
@@ -322,7 +322,7 @@ mod tests {
         let head = ScheduleHead {
             timing: Timing::Cron { cron: "0 3 * * *".into(), zone: "UTC".into() },
             missed: MissedTimes::Skip,
-            task: TaskHead { attempt: 1, id: SKIP_OVERLAP.into(), ..TaskHead::default() },
+            job: JobHead { attempt: 1, id: SKIP_OVERLAP.into(), ..JobHead::default() },
             since_ms: 2,
             last_ms: 3,
             utc_offset_secs: Some(4),

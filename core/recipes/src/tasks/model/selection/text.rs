@@ -8,7 +8,7 @@ use pinfold_client::Error;
 use super::arguments::{ArgumentSearch, ascii};
 use crate::base::session::invalid_argument;
 use crate::tasks::model::job_key::job_key;
-use crate::tasks::model::task::FoundTask;
+use crate::tasks::model::task::FoundJob;
 
 /// The text that precedes the positional and the keyword arguments in the payload of an App's job.
 const ARGUMENT_LABELS: [&[u8]; 2] = [br#"{"args":"#, br#","kwargs":"#];
@@ -86,7 +86,7 @@ impl TextSearch {
         has_values || parts.iter().any(|part| self.is_in(part))
     }
 
-    pub(super) fn matches(&self, job: &FoundTask) -> bool {
+    pub(super) fn matches(&self, job: &FoundJob) -> bool {
         let key = &job.head.options.key;
         let is_in_arguments =
             || job.payload.as_ref().is_some_and(|(data, _)| self.is_in_arguments(data));
@@ -95,7 +95,7 @@ impl TextSearch {
             SearchScope::Anywhere => {
                 self.is_in(key.as_bytes()) || is_in_error() || is_in_arguments()
             }
-            SearchScope::Key => *key == self.text || *key == job_key(job.function(), &self.text),
+            SearchScope::Key => *key == self.text || *key == job_key(job.task(), &self.text),
             SearchScope::Arguments => is_in_arguments(),
             SearchScope::Error => is_in_error(),
         }

@@ -1,4 +1,4 @@
-//! Polls the servers' clock while a delayed task or a schedule waits for it.
+//! Polls the servers' clock while a delayed job or a schedule waits for it.
 //!
 //! The servers do not report a step of their clock, and each reading costs a write. The poller
 //! therefore reads only on demand, and one reading serves all of its subscribers.
@@ -40,7 +40,7 @@ impl ClockPoller {
         ClockPoller::start(client, layout, false)
     }
 
-    /// Starts the poller of a client that claims tasks.
+    /// Starts the poller of a client that claims jobs.
     pub(crate) fn for_claims(client: &Client, layout: &Layout) -> ClockPoller {
         ClockPoller::start(client, layout, true)
     }

@@ -1,4 +1,4 @@
-//! Warns a submitter that expects finished tasks to be kept for longer than the masters keep them.
+//! Warns a submitter that expects finished jobs to be kept for longer than the masters keep them.
 //!
 //! The leading master writes the longest periods that it applies to the `master` znode, where they
 //! outlast it.
@@ -19,7 +19,7 @@ use crate::tasks::operations::shared_record::decode_shared;
 /// How long an App keeps results by default.
 pub(crate) const DEFAULT_KEEP_RESULTS: Duration = Duration::from_secs(24 * 3_600);
 
-/// How long finished tasks are kept, in milliseconds. `None` stands for no limit.
+/// How long finished jobs are kept, in milliseconds. `None` stands for no limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Periods {

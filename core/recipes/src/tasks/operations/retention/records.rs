@@ -1,4 +1,4 @@
-//! Reads what retention needs to know about finished tasks, and deletes their records in batches.
+//! Reads what retention needs to know about finished jobs, and deletes their records in batches.
 
 use std::mem::take;
 
@@ -18,7 +18,7 @@ use crate::tasks::operations::headers::read_headers;
 use crate::tasks::operations::settlement::is_conflict_at;
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::operations::succession::release_key_ops;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::call_receipt::parent_of;
 use crate::tasks::record::compact::CompactId;
 use crate::tasks::record::needs::Needs;
@@ -33,7 +33,7 @@ const MAX_SINGLE_DELETIONS: usize = 64;
 /// A stored result or dead letter.
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
-    pub(crate) task: CompactId,
+    pub(crate) job: CompactId,
     pub(crate) stat: Stat,
     /// The header, if it has been read. That of an invalid record has only default values.
     pub(crate) head: Option<RecordHead>,
@@ -48,36 +48,36 @@ pub(crate) struct RecordHead {
     #[serde(rename = "submitted")]
     submitted_ms: i64,
     follows: Option<CompactId>,
-    /// The retention that the task has set for its result. See `StoredOptions::keep_result_ms`.
+    /// The retention that the job has set for its result. See `StoredOptions::keep_result_ms`.
     #[serde(rename = "keep")]
     pub(crate) keep_result_ms: u64,
-    /// The function of a result.
+    /// The task of a result.
     name: String,
-    /// The needs of the task in a dead letter, which include its function.
+    /// The needs of the job in a dead letter, which include its task.
     needs: Needs,
-    /// The task in a dead letter.
+    /// The job in a dead letter.
     #[serde(rename = "task")]
-    task: Option<Box<RecordHead>>,
+    job: Option<Box<RecordHead>>,
 }
 
 impl RecordHead {
     /// Returns the time of submission in milliseconds since the Unix epoch, or 0 if it is unknown.
     pub(crate) fn submitted(&self) -> i64 {
-        self.task.as_ref().map_or(self.submitted_ms, |task| task.submitted_ms)
+        self.job.as_ref().map_or(self.submitted_ms, |job| job.submitted_ms)
     }
 
-    /// Returns the task that has submitted this one with a receipt.
-    pub(crate) fn parent(&self) -> Option<TaskId> {
+    /// Returns the job that has submitted this one with a receipt.
+    pub(crate) fn parent(&self) -> Option<JobId> {
         parent_of(&self.id)
     }
 
-    /// Returns the name of the task's function, or an empty string if it has none.
-    pub(crate) fn function(&self) -> &str {
-        self.task.as_ref().map_or(&self.name, |task| task.needs.function())
+    /// Returns the name of the job's task, or an empty string if it has none.
+    pub(crate) fn task(&self) -> &str {
+        self.job.as_ref().map_or(&self.name, |job| job.needs.task())
     }
 
     fn key(&self) -> &str {
-        self.task.as_ref().map_or(&self.key, |task| &task.key)
+        self.job.as_ref().map_or(&self.key, |job| &job.key)
     }
 }
 
@@ -90,20 +90,20 @@ pub(crate) struct Deleted {
 }
 
 impl RetentionSweep {
-    /// Reads the stats of the records of `tasks`, and skips those that are missing or unreadable.
+    /// Reads the stats of the records of `jobs`, and skips those that are missing or unreadable.
     pub(crate) async fn read_stats(
         &self,
-        tasks: &[CompactId],
+        jobs: &[CompactId],
         kind: RecordKind,
     ) -> Result<Vec<Record>, Error> {
-        let mut records = Vec::with_capacity(tasks.len());
-        for tasks in tasks.chunks(batch_window(&self.client)) {
+        let mut records = Vec::with_capacity(jobs.len());
+        for jobs in jobs.chunks(batch_window(&self.client)) {
             let read =
-                |task: &CompactId| self.client.exists(&kind.path(&self.layout, &task.expand()));
-            let reads: Vec<_> = tasks.iter().map(read).collect();
-            for (task, read) in tasks.iter().copied().zip(reads) {
+                |job: &CompactId| self.client.exists(&kind.path(&self.layout, &job.expand()));
+            let reads: Vec<_> = jobs.iter().map(read).collect();
+            for (job, read) in jobs.iter().copied().zip(reads) {
                 let stat = none_if_unreadable(read.await)?.flatten();
-                records.extend(stat.map(|stat| Record { task, stat, head: None }));
+                records.extend(stat.map(|stat| Record { job, stat, head: None }));
             }
         }
         Ok(records)
@@ -132,7 +132,7 @@ impl RetentionSweep {
                 return Ok(());
             }
 
-            let stats: Vec<_> = batch.iter().map(|it| (it.task.expand(), it.stat)).collect();
+            let stats: Vec<_> = batch.iter().map(|it| (it.job.expand(), it.stat)).collect();
             let reads = read_headers(&self.client, &self.layout, kind, &stats).await;
             for (record, read) in batch.into_iter().zip(reads) {
                 let found = none_if_unreadable(read)?;
@@ -141,15 +141,14 @@ impl RetentionSweep {
         }
     }
 
-    /// Returns the operations that free the task's idempotence key, if it still refers to the task.
+    /// Returns the operations that free the job's idempotence key, if it still refers to the job.
     pub(super) async fn key_release(
         &self,
-        task: &TaskId,
+        job: &JobId,
         record: &RecordHead,
     ) -> Result<Deletion, Error> {
-        let key =
-            Key::guard_own(&self.client, &self.layout, record.key(), task, &record.id).await?;
-        let follows = record.task.as_ref().and_then(|task| task.follows);
+        let key = Key::guard_own(&self.client, &self.layout, record.key(), job, &record.id).await?;
+        let follows = record.job.as_ref().and_then(|job| job.follows);
         Ok((release_key_ops(&self.client, &self.layout, &key, follows).await?, key))
     }
 
@@ -158,7 +157,7 @@ impl RetentionSweep {
         &self,
         record: &RecordHead,
     ) -> Result<Option<MultiOp>, Error> {
-        let id = record.task.as_ref().map_or("", |task| &task.id);
+        let id = record.job.as_ref().map_or("", |job| &job.id);
         receipt_deletion(&self.client, &self.layout, id).await
     }
 
@@ -182,10 +181,10 @@ impl RetentionSweep {
             return Ok(());
         }
 
-        let tasks: Vec<_> = records.iter().map(|record| record.task.expand()).collect();
-        self.record_discards(kind, &tasks).await?;
+        let jobs: Vec<_> = records.iter().map(|record| record.job.expand()).collect();
+        self.record_discards(kind, &jobs).await?;
 
-        // A key or receipt exists before its task's record. Without them, no header is needed.
+        // A key or receipt exists before its job's record. Without them, no header is needed.
         let needs_heads = self.has_children(&self.layout.keys()).await?
             || (kind == RecordKind::Dead && self.has_children(&self.layout.receipts()).await?);
         self.read_heads(&mut records, kind, |_| needs_heads).await?;
@@ -196,28 +195,28 @@ impl RetentionSweep {
 
             let mut ops = Vec::new();
             let mut bytes = 0;
-            let mut tasks = Vec::new();
+            let mut jobs = Vec::new();
             for (record, deletion) in records.iter().zip(deletions) {
                 let Ok((deletion, key)) = deletion else {
-                    self.delete_each(&[record.task], kind, false, deleted).await?;
+                    self.delete_each(&[record.job], kind, false, deleted).await?;
                     continue;
                 };
                 bytes += deletion.iter().map(|op| self.client.multi_op_size(op)).sum::<usize>();
                 ops.extend(deletion);
-                tasks.push((record.task, key));
+                jobs.push((record.job, key));
                 if bytes >= batch_limit(&self.client) {
-                    self.commit(take(&mut ops), take(&mut tasks), kind, deleted).await?;
+                    self.commit(take(&mut ops), take(&mut jobs), kind, deleted).await?;
                     bytes = 0;
                 }
             }
-            if !tasks.is_empty() {
-                self.commit(ops, tasks, kind, deleted).await?;
+            if !jobs.is_empty() {
+                self.commit(ops, jobs, kind, deleted).await?;
             }
         }
         Ok(())
     }
 
-    /// Deletes only the idempotence keys of records that have expired, but that other tasks still
+    /// Deletes only the idempotence keys of records that have expired, but that other jobs still
     /// need. Adds the first rejection to `deleted`.
     ///
     /// # Errors
@@ -248,13 +247,13 @@ impl RetentionSweep {
     }
 
     async fn delete_key(&self, record: &Record, kind: RecordKind) -> Result<(), Error> {
-        let task = record.task.expand();
+        let job = record.job.expand();
         let mut backoff = Backoff::new();
         while let Some(head) = &record.head
-            && let (key_ops, key @ Some(_)) = self.key_release(&task, head).await?
+            && let (key_ops, key @ Some(_)) = self.key_release(&job, head).await?
         {
-            // A task that has been retried in the meantime keeps its key.
-            let path = kind.path(&self.layout, &task);
+            // A job that has been retried in the meantime keeps its key.
+            let path = kind.path(&self.layout, &job);
             let mut ops = Vec::from_iter(self.check.clone());
             let record_at = ops.len();
             ops.push(MultiOp::Check { path, version: record.stat.version });
@@ -283,28 +282,28 @@ impl RetentionSweep {
 
     /// Returns the operations that delete a record and its idempotence key.
     async fn deletion(&self, record: &Record, kind: RecordKind) -> Result<Deletion, Error> {
-        let task = record.task.expand();
-        let mut ops = vec![MultiOp::delete(kind.path(&self.layout, &task), record.stat.version)];
+        let job = record.job.expand();
+        let mut ops = vec![MultiOp::delete(kind.path(&self.layout, &job), record.stat.version)];
         let Some(head) = &record.head else { return Ok((ops, None)) };
         ops.extend(self.receipt_deletion(head).await?);
-        let (key_ops, key) = self.key_release(&task, head).await?;
+        let (key_ops, key) = self.key_release(&job, head).await?;
         ops.extend(key_ops);
         Ok((ops, key))
     }
 
-    /// Sends the deletions of `tasks` as one multi. If it fails, they are deleted one by one, so
+    /// Sends the deletions of `jobs` as one multi. If it fails, they are deleted one by one, so
     /// that a record that has changed or cannot be deleted does not keep the others.
     async fn commit(
         &self,
         ops: Vec<MultiOp>,
-        tasks: Vec<(CompactId, Option<GuardedKey>)>,
+        jobs: Vec<(CompactId, Option<GuardedKey>)>,
         kind: RecordKind,
         deleted: &mut Deleted,
     ) -> Result<(), Error> {
-        let (tasks, keys): (Vec<_>, Vec<_>) = tasks.into_iter().unzip();
+        let (jobs, keys): (Vec<_>, Vec<_>) = jobs.into_iter().unzip();
         match self.client.multi(self.check.iter().cloned().chain(ops).collect()).await {
             Ok(_) => {
-                deleted.count += tasks.len() as u64;
+                deleted.count += jobs.len() as u64;
                 for key in keys.into_iter().flatten() {
                     key.applied();
                 }
@@ -312,7 +311,7 @@ impl RetentionSweep {
             Err(error) => {
                 drop(keys);
                 let is_reply_lost = error.outcome() == Outcome::MaybeApplied;
-                self.delete_each(&tasks, kind, is_reply_lost, deleted).await?;
+                self.delete_each(&jobs, kind, is_reply_lost, deleted).await?;
             }
         }
         Ok(())
@@ -320,15 +319,15 @@ impl RetentionSweep {
 
     async fn delete_each(
         &self,
-        tasks: &[CompactId],
+        jobs: &[CompactId],
         kind: RecordKind,
         is_reply_lost: bool,
         deleted: &mut Deleted,
     ) -> Result<(), Error> {
         // Each deletion reads its whole record.
-        for tasks in tasks.chunks(MAX_SINGLE_DELETIONS) {
-            let tasks: Vec<_> = tasks.iter().map(|task| task.expand()).collect();
-            for outcome in join_all(tasks.iter().map(|task| self.forget(task, kind))).await {
+        for jobs in jobs.chunks(MAX_SINGLE_DELETIONS) {
+            let jobs: Vec<_> = jobs.iter().map(|job| job.expand()).collect();
+            for outcome in join_all(jobs.iter().map(|job| self.forget(job, kind))).await {
                 match outcome {
                     Ok(existed) => deleted.count += u64::from(existed || is_reply_lost),
                     Err(error) if classify(&error) == ErrorClass::Rejected => {
@@ -357,7 +356,7 @@ mod tests {
         let json = r#"{
             "task":{"id":"submission","key":"order-17","keep":1,"follows":"t-01","submitted":2}
         }"#;
-        let head = read::<RecordHead>(json).task.expect("the task of a dead letter");
+        let head = read::<RecordHead>(json).job.expect("the task of a dead letter");
         assert_eq!((&*head.id, &*head.key), ("submission", "order-17"));
         assert_eq!((head.keep_result_ms, head.submitted_ms), (1, 2));
         assert_eq!(head.follows, CompactId::parse("t-01"));

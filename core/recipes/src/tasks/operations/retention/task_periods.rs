@@ -129,7 +129,7 @@ impl Ages {
     }
 }
 
-/// Returns how long the result of a task with these options is kept, or `None` for no limit.
+/// Returns how long the result of a job with these options is kept, or `None` for no limit.
 pub(crate) async fn result_period(
     client: &Client,
     layout: &Layout,
@@ -140,7 +140,7 @@ pub(crate) async fn result_period(
     }
     let (stored, published) =
         try_join(TaskPeriods::read(client, layout), Periods::read(client, layout)).await?;
-    let entry = stored.tasks.get(options.needs.function());
+    let entry = stored.tasks.get(options.needs.task());
     Ok(entry.map_or(published, |entry| entry.periods).of(RecordKind::Done))
 }
 

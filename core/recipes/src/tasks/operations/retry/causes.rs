@@ -1,21 +1,21 @@
-//! Decides with which tasks a retry begins. This module performs no I/O.
+//! Decides with which jobs a retry begins. This module performs no I/O.
 //!
-//! A task that failed because of an input is revived by that input. A retry therefore follows the
-//! inputs of the tasks that it was asked for, and begins with those that failed by themselves.
+//! A job that failed because of an input is revived by that input. A retry therefore follows the
+//! inputs of the jobs that it was asked for, and begins with those that failed by themselves.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::tasks::operations::dead_letter::DeadTask;
+use crate::tasks::operations::dead_letter::DeadJob;
 use crate::tasks::record::compact::CompactId;
 
-/// The state of a task when a retry reads it.
+/// The state of a job when a retry reads it.
 pub(crate) enum Fate {
-    Dead(Box<DeadTask>),
-    /// The task is unfinished or has a result.
+    Dead(Box<DeadJob>),
+    /// The job is unfinished or has a result.
     Alive,
-    /// The task has been deleted, and has succeeded or may have.
+    /// The job has been deleted, and has succeeded or may have.
     Expired,
-    /// The task has been deleted without succeeding.
+    /// The job has been deleted without succeeding.
     Discarded,
 }
 
@@ -25,13 +25,13 @@ struct Letter {
     is_cancelled: bool,
     failed_input: Option<CompactId>,
     returned_output: Option<CompactId>,
-    /// The tasks that must succeed first, in ascending order.
+    /// The jobs that must succeed first, in ascending order.
     inputs: Vec<CompactId>,
-    /// The tasks whose records must exist, in ascending order.
+    /// The jobs whose records must exist, in ascending order.
     results: Vec<CompactId>,
 }
 
-/// A task with which a retry begins.
+/// A job with which a retry begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Origin {
     /// The czxid of the dead letter on which the decision rests.
@@ -40,13 +40,13 @@ pub(crate) struct Origin {
     pub(crate) drops_output: bool,
 }
 
-/// The task at the start of a chain of failures.
+/// The job at the start of a chain of failures.
 pub(crate) struct FirstFailure {
-    pub(crate) task: CompactId,
+    pub(crate) job: CompactId,
     pub(crate) stays_cancelled: bool,
 }
 
-/// The search for the causes of some tasks' failures.
+/// The search for the causes of some jobs' failures.
 #[derive(Default)]
 pub(crate) struct Causes {
     named: BTreeSet<CompactId>,
@@ -64,19 +64,19 @@ impl Causes {
         Causes { seen: named.clone(), named, unread, ..Causes::default() }
     }
 
-    /// Returns up to `limit` tasks whose fates must be passed to [`Causes::add`].
+    /// Returns up to `limit` jobs whose fates must be passed to [`Causes::add`].
     pub(crate) fn next_reads(&mut self, limit: usize) -> Vec<CompactId> {
         self.unread.split_off(self.unread.len().saturating_sub(limit))
     }
 
-    pub(crate) fn add(&mut self, task: CompactId, fate: Fate) {
+    pub(crate) fn add(&mut self, job: CompactId, fate: Fate) {
         match fate {
             Fate::Alive => {}
             Fate::Expired => {
-                self.expired.insert(task);
+                self.expired.insert(job);
             }
             Fate::Discarded => {
-                self.discarded.insert(task);
+                self.discarded.insert(job);
             }
             Fate::Dead(dead) => {
                 let mut inputs = dead.needed_inputs();
@@ -90,34 +90,34 @@ impl Causes {
                     results: dead.needed_results(),
                 };
 
-                if self.may_revive(task, &letter) {
+                if self.may_revive(job, &letter) {
                     let needed = letter.inputs.iter().chain(&letter.results);
                     self.unread.extend(needed.filter(|input| self.seen.insert(**input)));
                 }
-                self.letters.insert(task, letter);
+                self.letters.insert(job, letter);
             }
         }
     }
 
-    fn may_revive(&self, task: CompactId, letter: &Letter) -> bool {
-        !letter.is_cancelled || self.named.contains(&task)
+    fn may_revive(&self, job: CompactId, letter: &Letter) -> bool {
+        !letter.is_cancelled || self.named.contains(&job)
     }
 
-    /// Returns the tasks to revive first. Their dependents follow.
+    /// Returns the jobs to revive first. Their dependents follow.
     pub(crate) fn origins(&self) -> BTreeMap<CompactId, Origin> {
         let hopeless = self.hopeless();
         let mut origins = BTreeMap::new();
         let mut visited = BTreeSet::new();
         let mut todo: Vec<_> = self.named.iter().copied().collect();
-        while let Some(task) = todo.pop() {
-            let Some(letter) = self.letters.get(&task) else { continue };
-            if !self.may_revive(task, letter) || !visited.insert(task) {
+        while let Some(job) = todo.pop() {
+            let Some(letter) = self.letters.get(&job) else { continue };
+            if !self.may_revive(job, letter) || !visited.insert(job) {
                 continue;
             }
             let drops_output =
                 letter.returned_output.is_some() && self.lacks_input(letter, &hopeless);
-            if drops_output || self.reviver(task).is_none() {
-                origins.insert(task, Origin { czxid: letter.czxid, drops_output });
+            if drops_output || self.reviver(job).is_none() {
+                origins.insert(job, Origin { czxid: letter.czxid, drops_output });
             }
             if !drops_output {
                 todo.extend(&letter.inputs);
@@ -126,34 +126,34 @@ impl Causes {
         origins
     }
 
-    /// Returns the tasks that can never succeed, because a task that they need has been deleted.
+    /// Returns the jobs that can never succeed, because a job that they need has been deleted.
     ///
-    /// A task that has returned an output is not among them, because it can run again. All other
+    /// A job that has returned an output is not among them, because it can run again. All other
     /// inputs are older than their dependents, so one pass in ascending order is enough.
     fn hopeless(&self) -> BTreeSet<CompactId> {
         let mut hopeless = self.discarded.clone();
-        for (task, letter) in &self.letters {
+        for (job, letter) in &self.letters {
             if letter.returned_output.is_none()
-                && self.may_revive(*task, letter)
+                && self.may_revive(*job, letter)
                 && self.lacks_input(letter, &hopeless)
             {
-                hopeless.insert(*task);
+                hopeless.insert(*job);
             }
         }
         hopeless
     }
 
-    /// Maps each dead task that can never succeed to a deleted task that it needs.
+    /// Maps each dead job that can never succeed to a deleted job that it needs.
     pub(crate) fn lost_inputs(&self) -> BTreeMap<CompactId, CompactId> {
         let is_deleted =
             |input: &CompactId| self.expired.contains(input) || self.discarded.contains(input);
         let mut lost = BTreeMap::new();
-        for task in self.hopeless() {
-            let Some(letter) = self.letters.get(&task) else { continue };
+        for job in self.hopeless() {
+            let Some(letter) = self.letters.get(&job) else { continue };
             let through = |input| self.discarded.get(input).or(lost.get(input)).copied();
             let input = letter.inputs.iter().find_map(through);
             if let Some(input) = input.or_else(|| letter.results.iter().copied().find(is_deleted)) {
-                lost.insert(task, input);
+                lost.insert(job, input);
             }
         }
         lost
@@ -167,20 +167,20 @@ impl Causes {
                 .any(|input| self.expired.contains(input) || self.discarded.contains(input))
     }
 
-    /// Returns the input whose revival revives `task`. An input that has failed again since does
-    /// not know of the task any more.
-    fn reviver(&self, task: CompactId) -> Option<CompactId> {
-        let letter = self.letters.get(&task)?;
+    /// Returns the input whose revival revives `job`. An input that has failed again since does
+    /// not know of the job any more.
+    fn reviver(&self, job: CompactId) -> Option<CompactId> {
+        let letter = self.letters.get(&job)?;
         letter.failed_input.filter(|input| {
             self.letters.get(input).is_some_and(|failed| failed.czxid < letter.czxid)
         })
     }
 
-    /// Returns the task whose failure has led to that of `task`, or `None` if `task` has no dead
+    /// Returns the job whose failure has led to that of `job`, or `None` if `job` has no dead
     /// letter.
-    pub(crate) fn first_failure(&self, task: CompactId) -> Option<FirstFailure> {
-        let first = std::iter::successors(Some(task), |task| self.reviver(*task)).last()?;
+    pub(crate) fn first_failure(&self, job: CompactId) -> Option<FirstFailure> {
+        let first = std::iter::successors(Some(job), |job| self.reviver(*job)).last()?;
         let stays_cancelled = !self.may_revive(first, self.letters.get(&first)?);
-        Some(FirstFailure { task: first, stays_cancelled })
+        Some(FirstFailure { job: first, stays_cancelled })
     }
 }

@@ -8,10 +8,10 @@ use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
 use crate::tasks::record::compact::CompactId;
 
-/// The first and the last of the tasks that have failed because of one input.
+/// The first and the last of the jobs that have failed because of one input.
 pub(super) type DependentRange = [CompactId; 2];
 
-/// Returns the tasks in `ranges` that may have a dead letter, each once and in ascending order.
+/// Returns the jobs in `ranges` that may have a dead letter, each once and in ascending order.
 pub(super) async fn list_ranges(
     client: &Client,
     layout: &Layout,
@@ -20,9 +20,9 @@ pub(super) async fn list_ranges(
     let ranges = merge(ranges);
     let mut listing = Listing::ascending(layout.dead(), page_len(&ranges));
     let mut listed = BTreeSet::new();
-    let mut tasks = Vec::new();
+    let mut jobs = Vec::new();
     for [first, last] in ranges {
-        tasks.push(first);
+        jobs.push(first);
         if first == last {
             continue;
         }
@@ -36,9 +36,9 @@ pub(super) async fn list_ranges(
         {
             listed.extend(page.iter().filter_map(CompactId::of));
         }
-        tasks.extend(listed.range(first..=last).filter(|task| **task != first));
+        jobs.extend(listed.range(first..=last).filter(|job| **job != first));
     }
-    Ok(tasks)
+    Ok(jobs)
 }
 
 /// Sorts `ranges`, and joins those that overlap.

@@ -1,7 +1,7 @@
-//! Keeps a retry from reviving a task beside another one that has its key or its schedule.
+//! Keeps a retry from reviving a job beside another one that has its key or its schedule.
 //!
-//! The multi that revives a task also writes the znode of its key or its schedule. A submit or a
-//! master that has seen the task finished therefore fails its version check, and decides again.
+//! The multi that revives a job also writes the znode of its key or its schedule. A submit or a
+//! master that has seen the job finished therefore fails its version check, and decides again.
 
 use std::collections::{HashMap, HashSet};
 
@@ -13,58 +13,58 @@ use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::model::schedule::definition::Overlap;
 use crate::tasks::model::schedule::record::ScheduleRecord;
-use crate::tasks::operations::dead_letter::DeadTask;
+use crate::tasks::operations::dead_letter::DeadJob;
 use crate::tasks::operations::locate::{Location, locate};
-use crate::tasks::operations::overlap::{LatestTasks, schedule_of};
+use crate::tasks::operations::overlap::{LatestJobs, schedule_of};
 use crate::tasks::operations::submission::{GuardedKey, Key};
 use crate::tasks::operations::succession::followed;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
 
-/// The permission to revive a task.
+/// The permission to revive a job.
 #[derive(Default)]
 pub(super) struct Reservation {
-    /// The operations that give the task its key or its schedule.
+    /// The operations that give the job its key or its schedule.
     pub(super) ops: Vec<MultiOp>,
     /// The state of the key on which `ops` rest. It must be kept until they have been sent.
     pub(super) key: Option<GuardedKey>,
 }
 
-/// The reason why a task may not be revived.
+/// The reason why a job may not be revived.
 enum Obstacle {
-    /// This unfinished task has its key or its schedule.
-    Holder(TaskId),
+    /// This unfinished job has its key or its schedule.
+    Holder(JobId),
     Superseded,
 }
 
 type Contest = Result<Reservation, Obstacle>;
 
-/// The keys and schedules that the tasks of one multi take.
+/// The keys and schedules that the jobs of one multi take.
 pub(super) struct Exclusion<'a> {
     client: &'a Client,
     layout: &'a Layout,
-    /// Shared by the multis of a retry, because a search reads every unfinished task.
-    latest: &'a LatestTasks<'a>,
-    /// The unfinished task of each key or schedule that has been looked at, by its path.
-    holders: HashMap<String, TaskId>,
+    /// Shared by the multis of a retry, because a search reads every unfinished job.
+    latest: &'a LatestJobs<'a>,
+    /// The unfinished job of each key or schedule that has been looked at, by its path.
+    holders: HashMap<String, JobId>,
 }
 
 impl<'a> Exclusion<'a> {
     pub(super) fn new(
         client: &'a Client,
         layout: &'a Layout,
-        latest: &'a LatestTasks<'a>,
+        latest: &'a LatestJobs<'a>,
     ) -> Exclusion<'a> {
         Exclusion { client, layout, latest, holders: HashMap::new() }
     }
 
-    /// Decides for each of `letters` whether its task may join the multi, or returns why not.
+    /// Decides for each of `letters` whether its job may join the multi, or returns why not.
     pub(super) async fn admit(
         &mut self,
-        letters: &[&DeadTask],
+        letters: &[&DeadJob],
     ) -> Result<Vec<Result<Reservation, String>>, Error> {
         let paths: Vec<_> = letters.iter().map(|letter| self.exclusive_path(letter)).collect();
-        // Only the first task with each key or schedule can get it. Each task that needs its own
+        // Only the first job with each key or schedule can get it. Each job that needs its own
         // key is checked separately.
         let mut seen = HashSet::new();
         let mut contests = Vec::with_capacity(letters.len());
@@ -85,9 +85,9 @@ impl<'a> Exclusion<'a> {
                 (_, Some(holder)) => Err(Obstacle::Holder(holder)),
                 (contest, None) => contest.unwrap_or(Ok(Reservation::default())),
             };
-            // A task that has reserved a key or a schedule holds it for the rest of this multi.
+            // A job that has reserved a key or a schedule holds it for the rest of this multi.
             let holder = match &contest {
-                Ok(reservation) => (!reservation.ops.is_empty()).then_some(&letter.task),
+                Ok(reservation) => (!reservation.ops.is_empty()).then_some(&letter.job),
                 Err(Obstacle::Holder(holder)) => Some(holder),
                 Err(Obstacle::Superseded) => None,
             };
@@ -103,8 +103,8 @@ impl<'a> Exclusion<'a> {
         Ok(admissions)
     }
 
-    /// Returns the path of the key or the schedule of a task.
-    fn exclusive_path(&self, letter: &DeadTask) -> Option<String> {
+    /// Returns the path of the key or the schedule of a job.
+    fn exclusive_path(&self, letter: &DeadJob) -> Option<String> {
         let (path, failpoint) = match key_of(letter) {
             "" => (
                 self.layout.schedule(schedule_of(&letter.head.id)?),
@@ -115,22 +115,22 @@ impl<'a> Exclusion<'a> {
         (!is_planted(self.client, failpoint)).then_some(path)
     }
 
-    async fn contest(&self, letter: &DeadTask) -> Result<Contest, Error> {
+    async fn contest(&self, letter: &DeadJob) -> Result<Contest, Error> {
         match key_of(letter) {
             "" => self.contest_schedule(letter).await,
             key => self.contest_key(letter, key).await,
         }
     }
 
-    async fn contest_key(&self, letter: &DeadTask, name: &str) -> Result<Contest, Error> {
+    async fn contest_key(&self, letter: &DeadJob, name: &str) -> Result<Contest, Error> {
         let client = self.client;
         let layout = self.layout;
         let id = &letter.head.id;
         loop {
-            let found = Key::read_with_task(client, layout, name).await?;
-            let has_key = matches!(&found, Some((_, Some(holder))) if *holder == letter.task);
+            let found = Key::read_with_job(client, layout, name).await?;
+            let has_key = matches!(&found, Some((_, Some(holder))) if *holder == letter.job);
             if needs_own_key(letter) && !has_key {
-                // A replaced task returns without its key, and takes the outcome of its successor.
+                // A replaced job returns without its key, and takes the outcome of its successor.
                 return Ok(if letter.head.superseded {
                     Err(Obstacle::Superseded)
                 } else {
@@ -139,36 +139,36 @@ impl<'a> Exclusion<'a> {
             }
             let Some((key, holder)) = found else {
                 let creator = layout.creator(client).await?;
-                let ops = vec![Key::create_op(&creator, layout, name, id, &letter.task)];
+                let ops = vec![Key::create_op(&creator, layout, name, id, &letter.job)];
                 return Ok(Ok(Reservation { ops, key: None }));
             };
 
-            if let Some(holder) = holder.filter(|holder| *holder != letter.task)
+            if let Some(holder) = holder.filter(|holder| *holder != letter.job)
                 && let Some(found) = locate(client, layout, &holder).await?
             {
                 if matches!(found, Location::Waiting(..) | Location::Assigned { .. }) {
                     return Ok(Err(Obstacle::Holder(holder)));
                 }
-                // The holder may have been cancelled while it still followed another task.
+                // The holder may have been cancelled while it still followed another job.
                 let follows = found.decode(holder).head.scheduling.follows;
                 if let Some(running) = followed(client, layout, follows).await?
-                    && running.task != letter.task
+                    && running.job != letter.job
                 {
-                    return Ok(Err(Obstacle::Holder(running.task)));
+                    return Ok(Err(Obstacle::Holder(running.job)));
                 }
             }
 
             // The guard fails if the key has changed since it was read, so the loop reads it again.
             if let Some(key) = key.guard(client, layout).await? {
                 return Ok(Ok(Reservation {
-                    ops: key.transfer_ops(id, &letter.task),
+                    ops: key.transfer_ops(id, &letter.job),
                     key: Some(key),
                 }));
             }
         }
     }
 
-    async fn contest_schedule(&self, letter: &DeadTask) -> Result<Contest, Error> {
+    async fn contest_schedule(&self, letter: &DeadJob) -> Result<Contest, Error> {
         let client = self.client;
         let layout = self.layout;
         let Some(ExclusiveSchedule { name, mut record, stat }) =
@@ -178,23 +178,23 @@ impl<'a> Exclusion<'a> {
         };
         self.latest.include_changes(stat.mzxid).await?;
         if let Some(holder) = self.latest.unfinished(name, &mut record).await?
-            && holder != letter.task
+            && holder != letter.job
         {
             return Ok(Err(Obstacle::Holder(holder)));
         }
-        record.head.retried = CompactId::of(&letter.task);
+        record.head.retried = CompactId::of(&letter.job);
         let ops = vec![MultiOp::set(layout.schedule(name), record.data(), stat.version)];
         Ok(Ok(Reservation { ops, key: None }))
     }
 }
 
-/// Returns `true` if the task may only run again while its key still names it.
-fn needs_own_key(letter: &DeadTask) -> bool {
-    letter.head.superseded || letter.head.task.as_ref().is_some_and(|task| task.options.replaces)
+/// Returns `true` if the job may only run again while its key still names it.
+fn needs_own_key(letter: &DeadJob) -> bool {
+    letter.head.superseded || letter.head.job.as_ref().is_some_and(|job| job.options.replaces)
 }
 
-fn key_of(letter: &DeadTask) -> &str {
-    letter.head.task.as_ref().map_or("", |task| &task.options.key)
+fn key_of(letter: &DeadJob) -> &str {
+    letter.head.job.as_ref().map_or("", |job| &job.options.key)
 }
 
 /// A schedule whose runs must not overlap.
@@ -204,11 +204,11 @@ pub(crate) struct ExclusiveSchedule<'a> {
     stat: Stat,
 }
 
-/// Returns the schedule that has submitted the task of `letter`, if its runs must not overlap.
+/// Returns the schedule that has submitted the job of `letter`, if its runs must not overlap.
 pub(crate) async fn exclusive_schedule<'a>(
     client: &Client,
     layout: &Layout,
-    letter: &'a DeadTask,
+    letter: &'a DeadJob,
 ) -> Result<Option<ExclusiveSchedule<'a>>, Error> {
     let Some(name) = schedule_of(&letter.head.id) else { return Ok(None) };
     let found = none_if_missing(client.get(&layout.schedule(name)).await)?;

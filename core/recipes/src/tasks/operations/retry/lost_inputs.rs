@@ -1,4 +1,4 @@
-//! Finds the failed tasks that a retry cannot help.
+//! Finds the failed jobs that a retry cannot help.
 
 use std::collections::BTreeMap;
 
@@ -6,19 +6,19 @@ use pinfold_client::{Client, Error};
 
 use super::Retry;
 use crate::tasks::layout::Layout;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
-/// Maps each of `tasks` that can never succeed to a deleted task that it needs, directly or through
-/// other tasks. The map can also have inputs of `tasks`.
+/// Maps each of `jobs` that can never succeed to a deleted job that it needs, directly or through
+/// other jobs. The map can also have inputs of `jobs`.
 ///
 /// # Errors
-/// Fails if the client may not read one of the tasks or their inputs, or if the session ends.
+/// Fails if the client may not read one of the jobs or their inputs, or if the session ends.
 pub async fn lost_inputs(
     client: &Client,
     root: &str,
-    tasks: &[TaskId],
-) -> Result<BTreeMap<TaskId, TaskId>, Error> {
+    jobs: &[JobId],
+) -> Result<BTreeMap<JobId, JobId>, Error> {
     let layout = Layout::new(root);
-    let lost = Retry::new(client, &layout).find_causes(tasks).await?.lost_inputs();
-    Ok(lost.into_iter().map(|(task, input)| (task.expand(), input.expand())).collect())
+    let lost = Retry::new(client, &layout).find_causes(jobs).await?.lost_inputs();
+    Ok(lost.into_iter().map(|(job, input)| (job.expand(), input.expand())).collect())
 }

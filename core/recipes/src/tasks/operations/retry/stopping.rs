@@ -1,7 +1,7 @@
-//! Retries a cancelled task whose handler has not ended yet.
+//! Retries a cancelled job whose handler has not ended yet.
 //!
-//! The retry only changes the task's mark, and the worker later returns the task to the queue. No
-//! task has failed because of this one, so there are no dependents to revive.
+//! The retry only changes the job's mark, and the worker later returns the job to the queue. No
+//! job has failed because of this one, so there are no dependents to revive.
 
 use pinfold_client::{Client, Error, Outcome};
 
@@ -13,22 +13,22 @@ use crate::base::session::after_partial_write;
 use crate::base::znode::none_if_unreadable;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::locate::locate;
-use crate::tasks::operations::overlap::LatestTasks;
-use crate::tasks::record::TaskId;
+use crate::tasks::operations::overlap::LatestJobs;
+use crate::tasks::record::JobId;
 use crate::tasks::record::mark::Sequel;
 
-/// Retries `task` if it has a mark. Otherwise, returns [`RetryOutcome::NotFailed`].
+/// Retries `job` if it has a mark. Otherwise, returns [`RetryOutcome::NotFailed`].
 pub(super) async fn retry_stopping(
     client: &Client,
     layout: &Layout,
-    latest: &LatestTasks<'_>,
-    task: &TaskId,
+    latest: &LatestJobs<'_>,
+    job: &JobId,
 ) -> Result<RetryOutcome, Error> {
     let mut backoff = Backoff::new();
     // The cancellation that a write may have changed although its reply was lost.
     let mut doubted = None;
     loop {
-        match attempt(client, layout, latest, task, &mut doubted).await {
+        match attempt(client, layout, latest, job, &mut doubted).await {
             Ok(outcome) => return Ok(outcome),
             Err(error) if super::is_conflict(layout, &error) => backoff.wait().await,
             Err(error) => {
@@ -42,23 +42,23 @@ pub(super) async fn retry_stopping(
 async fn attempt(
     client: &Client,
     layout: &Layout,
-    latest: &LatestTasks<'_>,
-    task: &TaskId,
+    latest: &LatestJobs<'_>,
+    job: &JobId,
     doubted: &mut Option<String>,
 ) -> Result<RetryOutcome, Error> {
-    let found = none_if_unreadable(locate(client, layout, task).await)?.flatten();
+    let found = none_if_unreadable(locate(client, layout, job).await)?.flatten();
     // If that cancellation no longer stands, the write counts as applied. Repeating it could undo
     // a later cancellation.
     if let Some(by) = doubted
         && found
             .as_ref()
-            .and_then(|found| found.letter(task))
+            .and_then(|found| found.letter(job))
             .is_none_or(|letter| letter.head.writer_id != *by)
     {
         return Ok(RetryOutcome::Revived);
     }
 
-    let Some(mut marked) = found.and_then(|found| found.marked(task)) else {
+    let Some(mut marked) = found.and_then(|found| found.marked(job)) else {
         return Ok(RetryOutcome::NotFailed);
     };
     let Some(letter) = marked.pending_letter() else { return Ok(RetryOutcome::NotFailed) };

@@ -16,7 +16,7 @@ use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::model::outbox::row::Row;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::submission::Admission;
-use crate::tasks::record::TaskHead;
+use crate::tasks::record::JobHead;
 
 /// The room that a job needs besides its payload and options, in bytes.
 const JOB_OVERHEAD_BYTES: u64 = 4_096;
@@ -44,7 +44,7 @@ enum QuotaVerdict {
 impl Probe<'_> {
     /// Returns `true` if a limit that receipts count against has no room for a small job.
     pub(crate) async fn is_full(&mut self) -> Result<bool, Error> {
-        let mut head = TaskHead::default();
+        let mut head = JobHead::default();
         head.options.key = "probe".to_owned();
         if self.admit(head, Bytes::new()).await? == QuotaVerdict::LacksZnodes
             || self.exceeds_quota(JOB_ZNODES, 0).await?
@@ -71,11 +71,11 @@ impl Probe<'_> {
         Ok(is_refused(&self.store(needed).await) && !self.exceeds_quota(1, needed).await?)
     }
 
-    async fn admit(&mut self, head: TaskHead, payload: Bytes) -> Result<QuotaVerdict, Error> {
-        let task = (head, payload);
+    async fn admit(&mut self, head: JobHead, payload: Bytes) -> Result<QuotaVerdict, Error> {
+        let job = (head, payload);
         match self
             .admission
-            .admit_to_quota(self.client, self.layout, once(&task), Instant::now())
+            .admit_to_quota(self.client, self.layout, once(&job), Instant::now())
             .await
         {
             Ok(_) => Ok(QuotaVerdict::Fits),

@@ -1,4 +1,4 @@
-//! Commits the multi that moves a task, and logs the dead letter if the multi creates one.
+//! Commits the multi that moves a job, and logs the dead letter if the multi creates one.
 
 use pinfold_client::ErrorCode::{BadVersion, NoNode};
 use pinfold_client::ErrorKind::Protocol;
@@ -11,27 +11,27 @@ use crate::base::znode::none_if_missing;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::clock::now;
 use crate::tasks::operations::dead_letter::{NewDeadLetter, last_trace};
-use crate::tasks::operations::failure_task::commit_with_failure_task;
-use crate::tasks::record::{Cause, DeadHead, TaskHead, TaskId};
+use crate::tasks::operations::failure_task::commit_with_failure_job;
+use crate::tasks::record::{Cause, DeadHead, JobHead, JobId};
 
-/// Runs a multi that settles a task. Every dead letter is created here, so this function also adds
-/// the submission of the task's `on_failure` task.
+/// Runs a multi that settles a job. Every dead letter is created here, so this function also adds
+/// the submission of the job's `on_failure` job.
 pub(crate) async fn commit_settlement(
     client: &Client,
     layout: &Layout,
-    task: &TaskId,
+    job: &JobId,
     ops: Vec<MultiOp>,
 ) -> Result<Vec<MultiResult>, Error> {
-    let commit = |ops| commit_despite_progress(client, layout.progress_of(task), ops);
-    let Some(letter) = find_dead_letter(layout, task, &ops) else { return commit(ops).await };
+    let commit = |ops| commit_despite_progress(client, layout.progress_of(job), ops);
+    let Some(letter) = find_dead_letter(layout, job, &ops) else { return commit(ops).await };
     let results =
-        Box::pin(commit_with_failure_task(client, layout, task, &letter, ops, commit)).await?;
-    log_dead_letter(layout, task, &letter);
+        Box::pin(commit_with_failure_job(client, layout, job, &letter, ops, commit)).await?;
+    log_dead_letter(layout, job, &letter);
     Ok(results)
 }
 
-/// Runs a multi. If the task's `progress` znode has been deleted manually, the multi is repeated
-/// without it, so that the task can still finish.
+/// Runs a multi. If the job's `progress` znode has been deleted manually, the multi is repeated
+/// without it, so that the job can still finish.
 async fn commit_despite_progress(
     client: &Client,
     progress: String,
@@ -51,12 +51,8 @@ async fn commit_despite_progress(
 }
 
 /// Returns the header of the dead letter that `ops` create, if any.
-pub(super) fn find_dead_letter(
-    layout: &Layout,
-    task: &TaskId,
-    ops: &[MultiOp],
-) -> Option<DeadHead> {
-    let letter = layout.dead_letter(task);
+pub(super) fn find_dead_letter(layout: &Layout, job: &JobId, ops: &[MultiOp]) -> Option<DeadHead> {
+    let letter = layout.dead_letter(job);
     ops.iter().rev().find_map(|op| match op {
         MultiOp::Create { path, data: Some(data), .. }
         | MultiOp::SetData { path, data: Some(data), .. }
@@ -68,14 +64,14 @@ pub(super) fn find_dead_letter(
     })
 }
 
-/// Warns about a new dead letter, because the submitter may never read it. A cancelled task is
+/// Warns about a new dead letter, because the submitter may never read it. A cancelled job is
 /// skipped here, because the call that cancels it logs the warning.
-pub(super) fn log_dead_letter(layout: &Layout, task: &TaskId, letter: &DeadHead) {
+pub(super) fn log_dead_letter(layout: &Layout, job: &JobId, letter: &DeadHead) {
     let DeadHead { attempt, worker, cause, reason, .. } = letter;
     if *cause != Cause::Cancelled {
         let root = layout.root();
         let cause = cause.as_str();
-        tracing::warn!(%task, root, cause, attempt, worker, reason, "a task became a dead letter");
+        tracing::warn!(task = %job, root, cause, attempt, worker, reason, "a task became a dead letter");
     }
 }
 
@@ -87,25 +83,25 @@ pub(crate) fn is_conflict_at(error: &Error, index: usize) -> bool {
         && matches!(error.kind(), Protocol(NoNode | BadVersion))
 }
 
-/// Creates the dead letter for a task that has missed its start deadline. Does nothing if the task
+/// Creates the dead letter for a job that has missed its start deadline. Does nothing if the job
 /// has been assigned or modified since it was read at `version`.
-pub(crate) async fn expire_waiting_task(
+pub(crate) async fn expire_waiting_job(
     client: &Client,
     layout: &Layout,
     check: Option<MultiOp>,
-    task: &TaskId,
+    job: &JobId,
     version: i32,
 ) -> Result<(), Error> {
-    let path = layout.task(task);
+    let path = layout.job(job);
     let found = none_if_missing(bulk::get(client, &path).await)?;
     let Some((data, stat)) = found.filter(|(_, stat)| stat.version == version) else {
         return Ok(());
     };
-    let Ok((head, payload)) = decode::<TaskHead>(&data) else { return Ok(()) };
+    let Ok((head, payload)) = decode::<JobHead>(&data) else { return Ok(()) };
 
     let creator = layout.creator(client).await?;
     let letter = NewDeadLetter {
-        task,
+        job,
         head: &head,
         payload: &payload,
         worker: "",
@@ -124,7 +120,7 @@ pub(crate) async fn expire_waiting_task(
     let at = ops.len();
     ops.push(MultiOp::Delete { path, version: stat.version });
     ops.extend(letter.ops(&creator, layout));
-    match commit_settlement(client, layout, task, ops).await {
+    match commit_settlement(client, layout, job, ops).await {
         Err(error) if !is_conflict_at(&error, at) => Err(error),
         _ => Ok(()),
     }

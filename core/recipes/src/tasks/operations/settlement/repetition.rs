@@ -9,20 +9,20 @@ use std::pin::pin;
 use pinfold_client::ErrorCode::{NoAuth, QuotaExceeded};
 use pinfold_client::{Client, Error};
 
-use super::{ClaimStatus, HeldTask, Settlement, commit_settlement};
+use super::{ClaimStatus, HeldJob, Settlement, commit_settlement};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::encode;
 use crate::base::retry::Backoff;
 use crate::base::retry::retry_on_disconnect;
 use crate::tasks::record::Scheduling;
 
-impl HeldTask {
-    /// Settles the assignment like [`HeldTask::settle`], and repeats a write that a quota, the
+impl HeldJob {
+    /// Settles the assignment like [`HeldJob::settle`], and repeats a write that a quota, the
     /// servers' limit or an ACL rejects. `give_up` is only polled between two such writes.
     ///
     /// # Errors
     /// Returns the last rejection once `give_up` completes, and otherwise the same errors as
-    /// [`HeldTask::settle`].
+    /// [`HeldJob::settle`].
     pub(crate) async fn settle_persistently(
         &self,
         client: &Client,
@@ -33,7 +33,7 @@ impl HeldTask {
         self.repeat_if_rejected(client, settlement, outcome, give_up).await
     }
 
-    /// Continues like [`HeldTask::settle_persistently`] after a first try with this `outcome`.
+    /// Continues like [`HeldJob::settle_persistently`] after a first try with this `outcome`.
     pub(crate) async fn repeat_if_rejected(
         &self,
         client: &Client,
@@ -55,10 +55,10 @@ impl HeldTask {
     }
 
     fn is_worth_repeating(&self, settlement: &Settlement, error: &Error) -> bool {
-        // `Worker::complete` promises `NO_AUTH` for an unnamed task, whose caller can then fail
+        // `Worker::complete` promises `NO_AUTH` for an unnamed job, whose caller can then fail
         // it.
-        let reports_denial = matches!(settlement, Settlement::Done(_))
-            && self.head.options.needs.function().is_empty();
+        let reports_denial =
+            matches!(settlement, Settlement::Done(_)) && self.head.options.needs.task().is_empty();
         error.is(QuotaExceeded) || (error.is(NoAuth) && !reports_denial)
     }
 
@@ -78,9 +78,9 @@ impl HeldTask {
                 outcome => return outcome,
             };
             if backoff.attempts() == 0 {
-                let task = &self.task;
+                let job = &self.job;
                 let worker = &self.worker;
-                tracing::warn!(%error, %task, worker, "cannot store an outcome; retrying");
+                tracing::warn!(%error, task = %job, worker, "cannot store an outcome; retrying");
             }
             is_flagged = is_flagged || self.flag_ended(client).await;
             tokio::select! {
@@ -109,7 +109,7 @@ impl HeldTask {
         }
         let creator = retry_on_disconnect(client, || self.layout.creator(client)).await?;
         let (ops, letter) = self.plan(&creator, client, settlement, &state);
-        match commit_settlement(client, &self.layout, &self.task, ops).await {
+        match commit_settlement(client, &self.layout, &self.job, ops).await {
             Ok(_) => Ok(()),
             Err(error) => self.recover(client, settlement, &mut state, error, letter).await,
         }

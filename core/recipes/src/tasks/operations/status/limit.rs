@@ -11,7 +11,7 @@ use crate::tasks::model::waiting::{
     LimitUsage, MAX_ASSIGNMENTS_READ, MAX_WORKERS_READ, RegisteredWorker,
 };
 use crate::tasks::operations::clock::now;
-use crate::tasks::record::TaskHead;
+use crate::tasks::record::JobHead;
 use crate::tasks::record::key_limit::CountedLimit;
 use crate::tasks::record::window::WindowRecord;
 
@@ -59,7 +59,7 @@ pub(super) async fn read_usage(
         for ((worker, _), reads) in lists.iter().zip(join_all(reads).await) {
             for read in reads {
                 if let Some((data, _)) = none_if_unreadable(read)?
-                    && let Ok((head, _)) = decode::<TaskHead>(&data)
+                    && let Ok((head, _)) = decode::<JobHead>(&data)
                     && head.limit_keys().iter().flatten().any(counts)
                 {
                     usage.add_running(worker, head.mark().is_some());

@@ -1,6 +1,6 @@
-//! Reads the headers of the tasks under one parent znode, or a sample of them if there are many.
+//! Reads the headers of the jobs under one parent znode, or a sample of them if there are many.
 //!
-//! Each part of the listing is represented by a run of its tasks, because neighbouring tasks tend
+//! Each part of the listing is represented by a run of its jobs, because neighbouring jobs tend
 //! to be in the same state. Only the pages of the listing depend on each other, so the parts are
 //! read concurrently, and while the next page is listed.
 
@@ -15,9 +15,9 @@ use crate::base::SyncBoxFuture;
 use crate::base::bulk::{Reads, ReplySize, window};
 use crate::tasks::layout::Layout;
 use crate::tasks::layout::listing::{FULL_PAGE, Listing};
-use crate::tasks::model::task::{FoundTask, TaskState};
-use crate::tasks::operations::scan::{Place, Scan};
-use crate::tasks::record::TaskId;
+use crate::tasks::model::task::{FoundJob, Place};
+use crate::tasks::operations::scan::{ListedPlace, Scan};
+use crate::tasks::record::JobId;
 
 /// The number of records under one parent znode above which the counts are estimated.
 const SAMPLE_SIZE: usize = 10_000;
@@ -26,28 +26,28 @@ const SAMPLE_SIZE: usize = 10_000;
 const MAX_PARTS: usize = 256;
 const MIN_PART_LEN: usize = 128;
 /// The number of records at the end of a listing that are all read. On a queue whose workers keep
-/// up, the due tasks are the newest ones.
+/// up, the due jobs are the newest ones.
 const NEWEST_LEN: usize = 2_048;
-/// The size of a task's name in a listing, in bytes.
+/// The size of a job's name in a listing, in bytes.
 const NAME_BYTES: usize = 16;
 /// The size of the name and the stat that come with each header, in bytes.
 const HEAD_OVERHEAD_BYTES: usize = 88;
 
-/// Returns the number of tasks to read, or to look up the inputs of, at once.
+/// Returns the number of jobs to read, or to look up the inputs of, at once.
 pub(super) fn batch_len(client: &Client) -> usize {
     window(client, 2 * MAX_IN_FLIGHT)
 }
 
-/// The tasks that have been read from one part of a listing.
+/// The jobs that have been read from one part of a listing.
 pub(super) struct Sample {
-    pub(super) tasks: Vec<FoundTask>,
+    pub(super) jobs: Vec<FoundJob>,
     /// The length of the part, unless all of it has been read.
     pub(super) stands_for: Option<u64>,
 }
 
 impl Sample {
     fn has_inputs(&self) -> bool {
-        self.tasks.iter().any(|task| !task.head.awaited().is_empty())
+        self.jobs.iter().any(|job| !job.head.awaited().is_empty())
     }
 }
 
@@ -55,10 +55,10 @@ impl Sample {
 pub(super) struct Sampler<'a> {
     client: &'a Client,
     layout: &'a Layout,
-    place: TaskState,
+    place: Place,
     /// The size of the payloads to read from a server without pages of headers, in bytes.
     max_bytes: usize,
-    /// The number of tasks that have been listed.
+    /// The number of jobs that have been listed.
     listed: usize,
     unsent: VecDeque<Step>,
     /// Pages and parts share one pacer, so that they do not add up on a slow link.
@@ -73,7 +73,7 @@ enum Step {
     /// Shows the pacer the time of a small request. It would otherwise mistake the transfer of a
     /// part over a slow link for the round trip, and let several parts queue up.
     TimeRoundTrip,
-    /// Lists the next page, which has about `len` tasks.
+    /// Lists the next page, which has about `len` jobs.
     List {
         listing: Listing,
         len: usize,
@@ -82,9 +82,9 @@ enum Step {
 }
 
 struct Part {
-    /// The tasks to read.
-    sampled: Vec<(TaskId, Place)>,
-    /// The number of tasks that they stand for.
+    /// The jobs to read.
+    sampled: Vec<(JobId, ListedPlace)>,
+    /// The number of jobs that they stand for.
     len: usize,
     /// The part's share of [`Sampler::max_bytes`].
     max_bytes: usize,
@@ -92,7 +92,7 @@ struct Part {
 
 enum Reply<'a> {
     RoundTrip,
-    Page { listing: Listing, page: Vec<TaskId> },
+    Page { listing: Listing, page: Vec<JobId> },
     Part { reader: PartReader<'a>, sample: Sample, bytes: usize },
 }
 
@@ -112,7 +112,7 @@ impl<'a> Sampler<'a> {
     pub(super) fn new(
         client: &'a Client,
         layout: &'a Layout,
-        place: TaskState,
+        place: Place,
         max_bytes: usize,
     ) -> Sampler<'a> {
         let listing = Listing::ascending(place.parent(layout), FULL_PAGE);
@@ -131,7 +131,7 @@ impl<'a> Sampler<'a> {
 
     /// Returns the next samples, or `None` at the end.
     ///
-    /// If a task among them has inputs, no request is left in flight. Looking up the inputs can
+    /// If a job among them has inputs, no request is left in flight. Looking up the inputs can
     /// take all of the client's `in_flight_limit`.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<Sample>>, Error> {
         let mut samples = Vec::new();
@@ -186,7 +186,7 @@ impl<'a> Sampler<'a> {
                 None
             }
             Reply::Part { reader, sample, bytes } => {
-                let head_bytes = bytes.checked_div(sample.tasks.len()).or(self.head_bytes);
+                let head_bytes = bytes.checked_div(sample.jobs.len()).or(self.head_bytes);
                 self.head_bytes = head_bytes.filter(|_| !reader.scan.reads_payloads());
                 self.idle_reader = Some(reader);
                 Some(sample)
@@ -195,7 +195,7 @@ impl<'a> Sampler<'a> {
     }
 
     /// Adds the steps that follow from a page: listing the next one, and reading its own parts.
-    fn plan(&mut self, listing: Listing, page: &[TaskId]) {
+    fn plan(&mut self, listing: Listing, page: &[JobId]) {
         let stored = (listing.stat().num_children.unsigned_abs() as usize).max(page.len());
         // The first part is read alone, so it takes three parts for any to overlap.
         if self.listed == 0 && page.len() > 2 * MIN_PART_LEN {
@@ -227,28 +227,27 @@ struct PartReader<'a> {
 }
 
 impl<'a> PartReader<'a> {
-    fn new(client: &'a Client, layout: &'a Layout, place: TaskState) -> PartReader<'a> {
+    fn new(client: &'a Client, layout: &'a Layout, place: Place) -> PartReader<'a> {
         let scan = Box::new(Scan::new(client, layout, &[place]).without_payloads());
         PartReader { scan, bytes_left: 0 }
     }
 
     async fn read(mut self, part: Part, batch_len: usize) -> Result<Reply<'a>, Error> {
-        let mut tasks = Vec::new();
+        let mut jobs = Vec::new();
         let mut read = 0;
         let mut bytes = 0;
         self.bytes_left += part.max_bytes;
         for batch in part.sampled.chunks(batch_len) {
             for (id, location) in self.scan.read(batch).await? {
                 bytes += location.data().len() + HEAD_OVERHEAD_BYTES;
-                let task = location.decode(id);
-                if task.is_deleted() {
+                let job = location.decode(id);
+                if job.is_deleted() {
                     continue;
                 }
                 if self.scan.reads_payloads() {
-                    self.bytes_left =
-                        self.bytes_left.saturating_sub(task.stat.data_length as usize);
+                    self.bytes_left = self.bytes_left.saturating_sub(job.stat.data_length as usize);
                 }
-                tasks.push(task);
+                jobs.push(job);
             }
             read += batch.len();
             if self.bytes_left == 0 {
@@ -257,14 +256,14 @@ impl<'a> PartReader<'a> {
         }
 
         let stands_for = (read < part.len).then_some(part.len as u64);
-        Ok(Reply::Part { reader: self, sample: Sample { tasks, stands_for }, bytes })
+        Ok(Reply::Part { reader: self, sample: Sample { jobs, stands_for }, bytes })
     }
 }
 
-/// Returns where a sample of `len` tasks begins, in the part of a listing that ends at `end`.
+/// Returns where a sample of `len` jobs begins, in the part of a listing that ends at `end`.
 ///
-/// A fixed offset could miss a state in every part if the tasks were submitted in regular batches.
-/// The first part is sampled from its start, which usually has the longest-waiting task.
+/// A fixed offset could miss a state in every part if the jobs were submitted in regular batches.
+/// The first part is sampled from its start, which usually has the longest-waiting job.
 fn sample_offset(end: usize, part_len: usize, len: usize) -> usize {
     let hash = BuildHasherDefault::<DefaultHasher>::new().hash_one(end) as usize;
     if end == part_len { 0 } else { hash % (part_len - len + 1) }

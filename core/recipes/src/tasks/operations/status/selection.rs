@@ -11,17 +11,17 @@ use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::none_if_missing;
 use crate::tasks::model::selection::JobSelection;
 use crate::tasks::model::state::{JobState, Standing};
-use crate::tasks::model::task::FoundTask;
+use crate::tasks::model::task::FoundJob;
 use crate::tasks::operations::clock::ensure_server_time;
 use crate::tasks::operations::headers::has_pages;
 use crate::tasks::operations::scan::Scan;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// The maximum number of jobs whose states are found out together.
 const MAX_CLASSIFIED: usize = 256;
 
-/// The function and the state of each selected job.
-type Selected = BTreeMap<TaskId, (String, JobState)>;
+/// The task and the state of each selected job.
+type Selected = BTreeMap<JobId, (String, JobState)>;
 
 impl StateReader {
     /// Waits until the server has applied all completed writes.
@@ -50,10 +50,10 @@ impl StateReader {
             if selection.depends_on_time() {
                 ensure_server_time(&self.client, &self.layout).await;
             }
-            let mut jobs = VecDeque::from(scan.read_tasks(&page).await?);
+            let mut jobs = VecDeque::from(scan.read_jobs(&page).await?);
             while !jobs.is_empty() {
                 for (job, standing) in self.take_selected(&mut jobs, selection).await? {
-                    let name = job.function().to_owned();
+                    let name = job.task().to_owned();
                     selected.insert(job.id, (name, standing.state()));
                 }
             }
@@ -64,9 +64,9 @@ impl StateReader {
     /// Removes the next few of `jobs`, and returns those of them that are selected.
     pub(crate) async fn take_selected(
         &self,
-        jobs: &mut VecDeque<FoundTask>,
+        jobs: &mut VecDeque<FoundJob>,
         selection: &JobSelection,
-    ) -> Result<Vec<(FoundTask, Standing)>, Error> {
+    ) -> Result<Vec<(FoundJob, Standing)>, Error> {
         let batch = from_fn(|| jobs.pop_front()).filter(|job| selection.has_record(job));
         let batch = batch.take(window(&self.client, MAX_CLASSIFIED)).collect();
         let mut jobs = self.classify(batch).await?;

@@ -1,4 +1,4 @@
-//! Reads the tasks of a workflow, and the other tasks that wait for them.
+//! Reads the jobs of a workflow, and the other jobs that wait for them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -10,10 +10,10 @@ use super::{MAX_IN_FLIGHT, StateReader};
 use crate::base::SyncBoxFuture;
 use crate::base::bulk::window;
 use crate::base::znode::none_if_unreadable;
-use crate::tasks::model::task::{FoundTask, PLACES, TaskState};
+use crate::tasks::model::task::{FoundJob, PLACES, Place};
 use crate::tasks::model::workflow::{Demand, Workflow};
-use crate::tasks::operations::scan::{Place, Scan};
-use crate::tasks::record::TaskId;
+use crate::tasks::operations::scan::{ListedPlace, Scan};
+use crate::tasks::record::JobId;
 use crate::tasks::record::compact::CompactId;
 
 impl StateReader {
@@ -38,15 +38,15 @@ impl StateReader {
         })
     }
 
-    /// Reads all waiting tasks, because an input does not know its dependents.
+    /// Reads all waiting jobs, because an input does not know its dependents.
     pub(crate) async fn demand(&self) -> Result<Demand, Error> {
         let mut demand = Demand::default();
-        let mut scan = Scan::new(&self.client, &self.layout, &[TaskState::Waiting]);
+        let mut scan = Scan::new(&self.client, &self.layout, &[Place::Waiting]);
         while let Some(page) = scan.next_page().await? {
             for batch in page.chunks(window(&self.client, MAX_IN_FLIGHT)) {
-                for task in scan.read_tasks(batch).await? {
-                    if let Some(id) = CompactId::of(&task.id) {
-                        demand.add(id, &task.head);
+                for job in scan.read_jobs(batch).await? {
+                    if let Some(id) = CompactId::of(&job.id) {
+                        demand.add(id, &job.head);
                     }
                 }
             }
@@ -55,16 +55,16 @@ impl StateReader {
     }
 }
 
-/// Adds the tasks at one depth of a workflow to it.
+/// Adds the jobs at one depth of a workflow to it.
 struct Level<'a> {
     reader: &'a StateReader,
     workflow: &'a mut Workflow,
-    unread: BTreeSet<TaskId>,
+    unread: BTreeSet<JobId>,
 }
 
 impl Level<'_> {
-    /// Finds the unread tasks by listing `places`.
-    async fn scan(&mut self, places: &[TaskState]) -> Result<(), Error> {
+    /// Finds the unread jobs by listing `places`.
+    async fn scan(&mut self, places: &[Place]) -> Result<(), Error> {
         let StateReader { client, layout, .. } = self.reader;
         let mut scan = Scan::new(client, layout, places).among(self.unread.clone());
         while let Some(page) = scan.next_page().await? {
@@ -73,14 +73,14 @@ impl Level<'_> {
         scan.finish()
     }
 
-    /// Finds the unread tasks by their paths, for a server that would list the whole queue.
+    /// Finds the unread jobs by their paths, for a server that would list the whole queue.
     async fn read_directly(&mut self) -> Result<(), Error> {
         let StateReader { client, .. } = self.reader;
-        // Most tasks of a level are in one place, so a sample decides where to look first.
-        let tasks: Vec<_> = self.unread.iter().cloned().collect();
-        let (sample, rest) = tasks.split_at(window(client, MAX_IN_FLIGHT).min(tasks.len()));
+        // Most jobs of a level are in one place, so a sample decides where to look first.
+        let jobs: Vec<_> = self.unread.iter().cloned().collect();
+        let (sample, rest) = jobs.split_at(window(client, MAX_IN_FLIGHT).min(jobs.len()));
         let mut places = Vec::new();
-        for place in [TaskState::Waiting, TaskState::Done, TaskState::Dead] {
+        for place in [Place::Waiting, Place::Done, Place::Dead] {
             places.push((self.read_at(place, sample).await?, place));
         }
         places.sort_by_key(|(found, _)| Reverse(*found));
@@ -88,11 +88,11 @@ impl Level<'_> {
             self.read_at(place, rest).await?;
         }
         // The rest is assigned, has moved meanwhile, or has been deleted.
-        self.scan(&[TaskState::Assigned]).await?;
+        self.scan(&[Place::Assigned]).await?;
         if self.unread.len() > window(client, MAX_IN_FLIGHT) {
             return self.scan(&PLACES).await;
         }
-        let searches: Vec<_> = self.unread.iter().map(|task| self.reader.find(task)).collect();
+        let searches: Vec<_> = self.unread.iter().map(|job| self.reader.find(job)).collect();
         let mut found = Vec::new();
         for outcome in join_all(searches).await {
             found.extend(none_if_unreadable(outcome)?.flatten());
@@ -100,13 +100,13 @@ impl Level<'_> {
         self.add(found).await
     }
 
-    /// Looks in `place` for those of `tasks` that are unread, and returns how many were there.
-    async fn read_at(&mut self, place: TaskState, tasks: &[TaskId]) -> Result<usize, Error> {
+    /// Looks in `place` for those of `jobs` that are unread, and returns how many were there.
+    async fn read_at(&mut self, place: Place, jobs: &[JobId]) -> Result<usize, Error> {
         let StateReader { client, layout, .. } = self.reader;
         let mut guesses = Vec::new();
-        for task in tasks {
-            if self.unread.contains(task) {
-                guesses.push((task.clone(), (place, String::new())));
+        for job in jobs {
+            if self.unread.contains(job) {
+                guesses.push((job.clone(), (place, String::new())));
             }
         }
         let before = self.unread.len();
@@ -114,17 +114,21 @@ impl Level<'_> {
         Ok(before - self.unread.len())
     }
 
-    async fn read(&mut self, scan: &mut Scan<'_>, tasks: &[(TaskId, Place)]) -> Result<(), Error> {
-        for batch in tasks.chunks(window(&self.reader.client, MAX_IN_FLIGHT)) {
-            self.add(scan.read_tasks(batch).await?).await?;
+    async fn read(
+        &mut self,
+        scan: &mut Scan<'_>,
+        jobs: &[(JobId, ListedPlace)],
+    ) -> Result<(), Error> {
+        for batch in jobs.chunks(window(&self.reader.client, MAX_IN_FLIGHT)) {
+            self.add(scan.read_jobs(batch).await?).await?;
         }
         Ok(())
     }
 
-    async fn add(&mut self, tasks: Vec<FoundTask>) -> Result<(), Error> {
-        for (task, standing) in self.reader.classify(tasks).await? {
-            self.unread.remove(&task.id);
-            self.workflow.add(&task, standing.state());
+    async fn add(&mut self, jobs: Vec<FoundJob>) -> Result<(), Error> {
+        for (job, standing) in self.reader.classify(jobs).await? {
+            self.unread.remove(&job.id);
+            self.workflow.add(&job, standing.state());
         }
         Ok(())
     }

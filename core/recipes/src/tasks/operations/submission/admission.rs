@@ -1,7 +1,7 @@
-//! Decides whether a queue accepts new tasks.
+//! Decides whether a queue accepts new jobs.
 //!
-//! A submitter refuses a task if the backlog has reached `max_waiting`, or if the task would use
-//! the part of a hard quota that accepted tasks need in order to finish. Submitters do not
+//! A submitter refuses a job if the backlog has reached `max_waiting`, or if the job would use
+//! the part of a hard quota that accepted jobs need in order to finish. Submitters do not
 //! coordinate. Each one reads how much room is left, uses a small share of it, and reads again.
 //!
 //! A reading also refuses the submissions that were already waiting when it was requested. If each
@@ -19,7 +19,7 @@ use tokio::time::Instant;
 use self::quota::QuotaWatch;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::tasks::layout::Layout;
-use crate::tasks::record::TaskHead;
+use crate::tasks::record::JobHead;
 
 /// How long a submitter relies on a reading of the room that is left.
 const READING_LIFETIME: Duration = Duration::from_secs(1);
@@ -28,7 +28,7 @@ const BACKLOG_SHARES: u64 = 8;
 
 /// One submitter's readings of the room in a queue.
 ///
-/// A session's reads follow its earlier writes, so each reading includes the tasks that the
+/// A session's reads follow its earlier writes, so each reading includes the jobs that the
 /// submitter has sent.
 #[derive(Debug, Default)]
 pub(crate) struct Admission {
@@ -39,14 +39,14 @@ pub(crate) struct Admission {
 #[derive(Debug)]
 struct BacklogReading {
     waiting: u64,
-    /// The number of tasks that have been admitted since the reading.
+    /// The number of jobs that have been admitted since the reading.
     admitted: u64,
     requested_at: Instant,
     expires: Instant,
 }
 
 impl BacklogReading {
-    /// Returns `QUEUE_FULL` if `count` more tasks would have exceeded `max_waiting`.
+    /// Returns `QUEUE_FULL` if `count` more jobs would have exceeded `max_waiting`.
     fn check_room(&self, layout: &Layout, count: u64, max_waiting: u64) -> Result<(), Error> {
         let waiting = self.waiting;
         if waiting + count <= max_waiting {
@@ -61,11 +61,11 @@ impl BacklogReading {
 }
 
 impl Admission {
-    /// Admits `count` tasks to the backlog, either all or none. A `max_waiting` of 0 is no limit.
+    /// Admits `count` jobs to the backlog, either all or none. A `max_waiting` of 0 is no limit.
     /// The submission has been waiting for its turn since `queued_at`.
     ///
     /// # Errors
-    /// Returns `QUEUE_FULL` if more than `max_waiting` tasks would be waiting.
+    /// Returns `QUEUE_FULL` if more than `max_waiting` jobs would be waiting.
     pub(super) async fn admit_to_backlog(
         &mut self,
         client: &Client,
@@ -111,34 +111,34 @@ impl Admission {
         Ok(())
     }
 
-    /// Returns how many of `tasks` may be sent now, in order. This is at least one.
+    /// Returns how many of `jobs` may be sent now, in order. This is at least one.
     ///
     /// # Errors
-    /// Returns `QUOTA_EXCEEDED` if the first task would use the reserve of a hard quota.
+    /// Returns `QUOTA_EXCEEDED` if the first job would use the reserve of a hard quota.
     pub(crate) async fn admit_to_quota(
         &mut self,
         client: &Client,
         layout: &Layout,
-        tasks: impl Iterator<Item = &(TaskHead, Bytes)>,
+        jobs: impl Iterator<Item = &(JobHead, Bytes)>,
         queued_at: Instant,
     ) -> Result<usize, Error> {
         self.find_quota(client, layout).await?;
         match self.quota.as_mut().and_then(|watch| watch.quota.as_mut()) {
             Some(quota) if !is_planted(client, Failpoint::FillQuota) => {
-                Box::pin(quota.admit(client, layout, tasks, queued_at)).await
+                Box::pin(quota.admit(client, layout, jobs, queued_at)).await
             }
             _ => Ok(usize::MAX),
         }
     }
 
-    /// Returns `true` if [`Admission::admit_to_quota`] has just refused a task for lack of znodes.
+    /// Returns `true` if [`Admission::admit_to_quota`] has just refused a job for lack of znodes.
     pub(crate) fn lacks_znodes(&self) -> bool {
         let quota = self.quota.as_ref().and_then(|watch| watch.quota.as_ref());
         quota.is_some_and(|quota| quota.lacks_znodes)
     }
 }
 
-/// Names the possible limits if the server has had no room for a task. It sends only an error code.
+/// Names the possible limits if the server has had no room for a job. It sends only an error code.
 pub(super) fn explain_refusal(error: Error, layout: &Layout) -> Error {
     if !error.is(QuotaExceeded) {
         return error;
@@ -150,12 +150,12 @@ pub(super) fn explain_refusal(error: Error, layout: &Layout) -> Error {
         .with_op_index(error.op_index())
 }
 
-/// Returns the number of waiting tasks, including delayed and blocked ones. The request is sent at
+/// Returns the number of waiting jobs, including delayed and blocked ones. The request is sent at
 /// once.
 pub(crate) fn count_waiting(
     client: &Client,
     layout: &Layout,
 ) -> impl Future<Output = Result<u64, Error>> + use<> {
-    let parent = client.exists(&layout.tasks());
+    let parent = client.exists(&layout.jobs());
     async { Ok(parent.await?.map_or(0, |stat| stat.num_children.unsigned_abs().into())) }
 }

@@ -1,4 +1,4 @@
-//! Submits one task as a part of another operation's multi.
+//! Submits one job as a part of another operation's multi.
 
 use std::sync::OnceLock;
 
@@ -6,41 +6,41 @@ use bytes::Bytes;
 use pinfold_client::{Client, Error, MultiOp, MultiResult};
 
 use super::key::{GuardedKey, IncompleteKey, complete_keys};
-use super::new_task_path;
-use super::request::created_task;
+use super::new_job_path;
+use super::request::created_job;
 use super::reuse::{Duplicate, Replacement, Resolution};
 use crate::tasks::layout::Layout;
 use crate::tasks::model::options::key_policy::KeyPolicy;
-use crate::tasks::record::TaskHead;
+use crate::tasks::record::JobHead;
 
-/// The key of an enclosed task, which needs a further step once the multi has been applied.
+/// The key of an enclosed job, which needs a further step once the multi has been applied.
 #[derive(Default)]
 pub(crate) enum Enclosed {
     #[default]
     Nothing,
-    /// The key of a new task, and that task's submission ID.
+    /// The key of a new job, and that job's submission ID.
     NewKey(GuardedKey, String),
     Replaced(GuardedKey),
 }
 
 impl Enclosed {
-    /// Appends the operations that submit a task under the policy of its key, which must stay the
+    /// Appends the operations that submit a job under the policy of its key, which must stay the
     /// last ones. If one of them fails because of a concurrent change, the caller plans again.
     ///
     /// `guards_key` is whether a new key gets a guard, which the client's default ACL can deny.
     pub(crate) async fn plan(
         client: &Client,
         layout: &Layout,
-        head: &TaskHead,
+        head: &JobHead,
         payload: &Bytes,
         policy: KeyPolicy,
         guards_key: bool,
         ops: &mut Vec<MultiOp>,
     ) -> Result<Enclosed, Error> {
         let creator = layout.creator(client).await?;
-        let path = new_task_path(client, layout).await?;
+        let path = new_job_path(client, layout).await?;
         if head.options.key.is_empty() {
-            ops.push(creator.new_task_op(path, head, payload));
+            ops.push(creator.new_job_op(path, head, payload));
             return Ok(Enclosed::Nothing);
         }
 
@@ -61,7 +61,7 @@ impl Enclosed {
                 GuardedKey::create(&creator, client, key_path, &head.id, guards_key, ops)
             }
         };
-        ops.push(creator.new_task_op(path, &head, payload));
+        ops.push(creator.new_job_op(path, &head, payload));
         Ok(Enclosed::NewKey(key, head.id))
     }
 
@@ -71,8 +71,8 @@ impl Enclosed {
             Enclosed::Nothing => {}
             Enclosed::Replaced(key) => key.applied(),
             Enclosed::NewKey(key, id) => {
-                if let Ok(task) = created_task(results) {
-                    complete_keys(client, vec![IncompleteKey { key, id, task }]);
+                if let Ok(job) = created_job(results) {
+                    complete_keys(client, vec![IncompleteKey { key, id, job }]);
                 }
             }
         }

@@ -1,7 +1,7 @@
 //! Idempotence keys.
 //!
-//! A task with a key is created in the same multi as the key's znode, which initially holds only
-//! the submission ID. A second write adds the task ID. If a client finds a key without a task ID,
+//! A job with a key is created in the same multi as the key's znode, which initially holds only
+//! the submission ID. A second write adds the job ID. If a client finds a key without a job ID,
 //! it searches for the submission ID and repairs the key.
 //!
 //! A key's znode is deleted and created again under the same name, so its version does not identify
@@ -26,10 +26,10 @@ use crate::base::znode::none_if_missing;
 use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::model::options::TaskOptions;
 use crate::tasks::operations::submission::find;
-use crate::tasks::record::{KeyHead, TaskId};
+use crate::tasks::record::{JobId, KeyHead};
 
-/// How many times we read a key while its submitter may be about to write the task ID. If the ID is
-/// still missing after that, we search for the task instead.
+/// How many times we read a key while its submitter may be about to write the job ID. If the ID is
+/// still missing after that, we search for the job instead.
 const KEY_READS: u32 = 3;
 /// The limit on the paths of a session's guards, in bytes. Apache ZooKeeper logs them in one record
 /// when the session ends, and cannot restart if that record exceeds 1 MB.
@@ -38,7 +38,7 @@ const MAX_GUARD_BYTES: usize = 512 << 10;
 const GUARD_NAME_BYTES: usize = 40;
 
 /// Returns `INVALID_ARGUMENT` if two different payloads have the same key, because only one of them
-/// would become a task.
+/// would become a job.
 pub(crate) fn check_distinct_keys(batch: &[(Bytes, TaskOptions)]) -> Result<(), Error> {
     let mut first_use = HashMap::new();
     for (index, (payload, options)) in batch.iter().enumerate() {
@@ -76,46 +76,46 @@ impl Key {
         Ok(found.map(|(data, stat)| Key { path, head: decode(&data).unwrap_or_default().0, stat }))
     }
 
-    /// Reads the latest state of `key`, and the ID of its task. That task may have been deleted.
-    /// The ID is `None` if the key names no task and a complete search has found none.
-    pub(crate) async fn read_with_task(
+    /// Reads the latest state of `key`, and the ID of its job. That job may have been deleted.
+    /// The ID is `None` if the key names no job and a complete search has found none.
+    pub(crate) async fn read_with_job(
         client: &Client,
         layout: &Layout,
         key: &str,
-    ) -> Result<Option<(Key, Option<TaskId>)>, Error> {
+    ) -> Result<Option<(Key, Option<JobId>)>, Error> {
         let mut backoff = Backoff::new();
         loop {
             let synced = client.sync(layout.root());
             let read = Key::read(client, layout, key).await;
             none_if_missing(synced.await)?;
             let Some(key) = read? else { return Ok(None) };
-            let task = match TaskId::parse(&key.head.task) {
+            let job = match JobId::parse(&key.head.job) {
                 None if key.head.id.is_empty() => None,
                 None if key.stat.num_children > 0 && backoff.attempts() + 1 < KEY_READS => {
                     backoff.wait().await;
                     continue;
                 }
                 None => Box::pin(key.repair(client, layout)).await?,
-                task => task,
+                job => job,
             };
-            return Ok(Some((key, task)));
+            return Ok(Some((key, job)));
         }
     }
 
-    /// Searches for the task of a key that has only a submission ID, and adds the task ID.
-    async fn repair(&self, client: &Client, layout: &Layout) -> Result<Option<TaskId>, Error> {
-        // The task was created by the last write to the key, unless a tool has rewritten the key.
-        let mut task = find(client, layout, &self.head.id, self.stat.mzxid).await?;
-        if task.is_none() && self.stat.czxid != self.stat.mzxid {
-            task = find(client, layout, &self.head.id, self.stat.czxid).await?;
+    /// Searches for the job of a key that has only a submission ID, and adds the job ID.
+    async fn repair(&self, client: &Client, layout: &Layout) -> Result<Option<JobId>, Error> {
+        // The job was created by the last write to the key, unless a tool has rewritten the key.
+        let mut job = find(client, layout, &self.head.id, self.stat.mzxid).await?;
+        if job.is_none() && self.stat.czxid != self.stat.mzxid {
+            job = find(client, layout, &self.head.id, self.stat.czxid).await?;
         }
-        if let Some(task) = &task
+        if let Some(job) = &job
             && let Some(key) = self.guard(client, layout).await?
         {
-            let key = IncompleteKey { key, id: self.head.id.clone(), task: task.clone() };
+            let key = IncompleteKey { key, id: self.head.id.clone(), job: job.clone() };
             complete_keys(client, vec![key]);
         }
-        Ok(task)
+        Ok(job)
     }
 
     /// Returns the ID of the submission that has the key.
@@ -123,28 +123,28 @@ impl Key {
         &self.head.id
     }
 
-    /// Returns the operation that creates `key` for the existing `task` of the submission `id`.
+    /// Returns the operation that creates `key` for the existing `job` of the submission `id`.
     pub(crate) fn create_op(
         creator: &Creator,
         layout: &Layout,
         key: &str,
         id: &str,
-        task: &TaskId,
+        job: &JobId,
     ) -> MultiOp {
-        creator.persistent_op(layout.key(key), record(id, task.as_str()))
+        creator.persistent_op(layout.key(key), record(id, job.as_str()))
     }
 
-    /// Reads and guards `key` if it belongs to `task`, whose submission ID is `id`.
+    /// Reads and guards `key` if it belongs to `job`, whose submission ID is `id`.
     pub(crate) async fn guard_own(
         client: &Client,
         layout: &Layout,
         key: &str,
-        task: &TaskId,
+        job: &JobId,
         id: &str,
     ) -> Result<Option<GuardedKey>, Error> {
         while !key.is_empty()
             && let Some(found) = Key::read(client, layout, key).await?
-            && (found.head.task == task.as_str() || (found.head.id == id && !id.is_empty()))
+            && (found.head.job == job.as_str() || (found.head.id == id && !id.is_empty()))
         {
             if let Some(guarded) = found.guard(client, layout).await? {
                 return Ok(Some(guarded));
@@ -261,7 +261,7 @@ impl GuardedKey {
         key
     }
 
-    /// Adds the operations that give the key to the submission `id`, whose task has no ID yet, and
+    /// Adds the operations that give the key to the submission `id`, whose job has no ID yet, and
     /// returns the state after them. [`complete_keys`] must follow.
     pub(crate) fn take_over(self, id: &str, ops: &mut Vec<MultiOp>) -> GuardedKey {
         ops.extend(self.guard_path().map(|path| MultiOp::Check { path: path.into(), version: 0 }));
@@ -269,11 +269,11 @@ impl GuardedKey {
         GuardedKey { version: self.version.wrapping_add(1), ..self }
     }
 
-    /// Returns the operations that give the key to `task`, whose submission ID is `id`, and delete
+    /// Returns the operations that give the key to `job`, whose submission ID is `id`, and delete
     /// the guard.
-    pub(crate) fn transfer_ops(&self, id: &str, task: &TaskId) -> Vec<MultiOp> {
+    pub(crate) fn transfer_ops(&self, id: &str, job: &JobId) -> Vec<MultiOp> {
         let guard = self.guard_path().map(|path| MultiOp::delete(path, 0));
-        guard.into_iter().chain([self.update_op(record(id, task.as_str()))]).collect()
+        guard.into_iter().chain([self.update_op(record(id, job.as_str()))]).collect()
     }
 
     /// Returns the operations that delete the key and all its guards. They fail with `NOT_EMPTY` if
@@ -299,26 +299,26 @@ impl GuardedKey {
     }
 }
 
-/// Returns the data of a key that belongs to the submission `id` and to `task`, which may be empty.
-fn record(id: &str, task: &str) -> Bytes {
-    encode(&KeyHead { id: id.to_owned(), task: task.to_owned() }, b"")
+/// Returns the data of a key that belongs to the submission `id` and to `job`, which may be empty.
+fn record(id: &str, job: &str) -> Bytes {
+    encode(&KeyHead { id: id.to_owned(), job: job.to_owned() }, b"")
 }
 
-/// A key that does not name its task yet, because the server chooses the ID of a new task.
+/// A key that does not name its job yet, because the server chooses the ID of a new job.
 pub(crate) struct IncompleteKey {
     pub(crate) key: GuardedKey,
-    /// The task's submission ID.
+    /// The job's submission ID.
     pub(crate) id: String,
-    pub(crate) task: TaskId,
+    pub(crate) job: JobId,
 }
 
-/// Writes the submission ID and the task ID to each key. The request is sent at once, and a
+/// Writes the submission ID and the job ID to each key. The request is sent at once, and a
 /// background task handles the reply. If it fails, the next submission with the key repairs it.
 pub(crate) fn complete_keys(client: &Client, keys: Vec<IncompleteKey>) {
     if keys.is_empty() {
         return;
     }
-    let ops = keys.iter().flat_map(|IncompleteKey { key, id, task }| key.transfer_ops(id, task));
+    let ops = keys.iter().flat_map(|IncompleteKey { key, id, job }| key.transfer_ops(id, job));
     let reply = client.multi(ops.collect());
     let client = client.clone();
     tokio::spawn(async move {
@@ -330,10 +330,12 @@ pub(crate) fn complete_keys(client: &Client, keys: Vec<IncompleteKey>) {
         }
         // One key that has changed must not leave the others incomplete.
         let client = &client;
-        let complete = |IncompleteKey { key, id, task }| async move {
-            match retry_on_disconnect(client, || client.multi(key.transfer_ops(&id, &task))).await {
+        let complete = |IncompleteKey { key, id, job }| async move {
+            match retry_on_disconnect(client, || client.multi(key.transfer_ops(&id, &job))).await {
                 Ok(_) => key.applied(),
-                Err(error) => tracing::debug!(%error, %task, "cannot write the task ID to its key"),
+                Err(error) => {
+                    tracing::debug!(%error, task = %job, "cannot write the task ID to its key")
+                }
             }
         };
         join_all(keys.into_iter().map(complete)).await;

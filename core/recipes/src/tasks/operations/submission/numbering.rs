@@ -1,4 +1,4 @@
-//! Keeps task IDs unique when the counter of the `tasks` znode starts over or runs out.
+//! Keeps job IDs unique when the counter of the `tasks` znode starts over or runs out.
 //!
 //! A new `tasks` znode counts from 0. That would repeat IDs if the queue has had another such
 //! znode, which an operator has deleted or a restore has discarded. The IDs then start with a
@@ -6,7 +6,7 @@
 //! stats, so it is stored nowhere.
 //!
 //! Pinfold's server widens a counter before it reaches 2^31, and the numbers then have 19 digits.
-//! Apache ZooKeeper would give all later tasks the same name, so submits fail before that.
+//! Apache ZooKeeper would give all later jobs the same name, so submits fail before that.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use pinfold_client::{Error, Stat};
 use crate::base::session::invalid_argument;
 use crate::data::sequence::next_sequence;
 use crate::tasks::layout::Layout;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// The highest allowed value of a counter that is not wide. It is well below the limit, because
 /// even a rejected submission advances the counter.
@@ -41,13 +41,13 @@ pub(crate) struct Numbering {
 impl Numbering {
     /// Derives the numbering from the stats of `tasks`, and of the parents that a new queue creates
     /// after it. The stat of a missing znode is all zeros.
-    pub(crate) fn of(tasks: &Stat, later_parents: [&Stat; 3]) -> Numbering {
+    pub(crate) fn of(jobs: &Stat, later_parents: [&Stat; 3]) -> Numbering {
         let is_recreated =
-            later_parents.iter().any(|parent| (1..tasks.czxid).contains(&parent.czxid));
-        if !is_recreated && tasks.czxid < RESTORED_ZXID {
+            later_parents.iter().any(|parent| (1..jobs.czxid).contains(&parent.czxid));
+        if !is_recreated && jobs.czxid < RESTORED_ZXID {
             return Numbering::default();
         }
-        let second = tasks.ctime / 1000;
+        let second = jobs.ctime / 1000;
         let generation = u64::try_from(second - GENERATION_ORIGIN).unwrap_or(0);
         Numbering {
             generation: generation.clamp(WIDE_PREFIX + 1, 999_999_999),
@@ -55,37 +55,37 @@ impl Numbering {
         }
     }
 
-    /// Returns how long to wait at the servers' time `now_ms` before submitting the first task.
+    /// Returns how long to wait at the servers' time `now_ms` before submitting the first job.
     /// Otherwise a `tasks` znode that is created within the same second would repeat its ID.
     pub(super) fn delay(&self, now_ms: i64) -> Duration {
         Duration::from_millis(self.usable_from_ms.saturating_sub(now_ms).clamp(0, 1000) as u64)
     }
 
-    /// Returns the path to which the server appends the sequence number of a new task.
-    pub(super) fn new_task_path(&self, layout: &Layout) -> String {
+    /// Returns the path to which the server appends the sequence number of a new job.
+    pub(super) fn new_job_path(&self, layout: &Layout) -> String {
         match self.generation {
-            0 => format!("{}/t-", layout.tasks()),
-            generation => format!("{}/t-{generation}", layout.tasks()),
+            0 => format!("{}/t-", layout.jobs()),
+            generation => format!("{}/t-{generation}", layout.jobs()),
         }
     }
 
-    /// Returns the number of the next task, given the stat of `tasks`.
-    pub(super) fn next_number(&self, tasks: &Stat) -> u64 {
-        self.number_at(children_created(tasks))
+    /// Returns the number of the next job, given the stat of `tasks`.
+    pub(super) fn next_number(&self, jobs: &Stat) -> u64 {
+        self.number_at(children_created(jobs))
     }
 
-    /// Returns the number of the task that is created when the counter of `tasks` has this value.
+    /// Returns the number of the job that is created when the counter of `tasks` has this value.
     pub(crate) fn number_at(&self, counter: u64) -> u64 {
         let is_wide = counter > i32::MAX as u64;
         let prefix = if self.generation == 0 && is_wide { WIDE_PREFIX } else { self.generation };
         prefix * PREFIX_FACTOR + counter
     }
 
-    /// Returns `true` if `task` has the prefix of the next task, and a lower number.
-    pub(super) fn has_issued(&self, tasks: &Stat, task: &TaskId) -> bool {
-        let next = self.next_number(tasks);
-        let number = task.sequence();
-        let is_well_formed = task.as_str() == format!("t-{number:010}");
+    /// Returns `true` if `job` has the prefix of the next job, and a lower number.
+    pub(super) fn has_issued(&self, jobs: &Stat, job: &JobId) -> bool {
+        let next = self.next_number(jobs);
+        let number = job.sequence();
+        let is_well_formed = job.as_str() == format!("t-{number:010}");
         is_well_formed && number < next && number / PREFIX_FACTOR == next / PREFIX_FACTOR
     }
 
@@ -110,5 +110,5 @@ fn laps(parent: &Stat) -> u64 {
 pub(super) fn numbers_exhausted(layout: &Layout) -> Error {
     let message = "the queue has run out of task numbers; create another queue under a new root, \
                    or use Pinfold servers that are all running and up to date";
-    invalid_argument(message).with_path(layout.tasks())
+    invalid_argument(message).with_path(layout.jobs())
 }

@@ -1,9 +1,9 @@
 //! Makes the submissions of one queue handle that share a key take effect in the order of the
 //! calls.
 //!
-//! A call waits until the earlier calls with any of its keys have ended. Calls for a single task
+//! A call waits until the earlier calls with any of its keys have ended. Calls for a single job
 //! that wait next to each other with the same policy need only one submission: that of the last
-//! call if they replace, and otherwise that of the first. The others receive its task. A key that
+//! call if they replace, and otherwise that of the first. The others receive its job. A key that
 //! is submitted faster than the servers answer therefore builds up no backlog.
 
 use std::collections::{HashMap, VecDeque};
@@ -12,9 +12,9 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use pinfold_system::internal::lock;
 use tokio::sync::Notify;
 
-use super::SubmittedTask;
+use super::SubmittedJob;
 use crate::tasks::model::options::key_policy::KeyPolicy;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// The calls that are under way, by key.
 #[derive(Debug, Default)]
@@ -24,15 +24,15 @@ pub(super) struct KeyOrder(Mutex<HashMap<String, Line>>);
 #[derive(Debug, Default)]
 struct Line {
     calls: VecDeque<Arc<KeyedCall>>,
-    /// The number of calls after the first that its task also answers.
+    /// The number of calls after the first that its job also answers.
     merged: usize,
 }
 
 #[derive(Debug)]
 struct KeyedCall {
-    /// The policy of a call for a single task. A batch is never merged.
+    /// The policy of a call for a single job. A batch is never merged.
     policy: Option<KeyPolicy>,
-    answer: OnceLock<TaskId>,
+    answer: OnceLock<JobId>,
     wake: Notify,
 }
 
@@ -48,7 +48,7 @@ impl KeyOrder {
         lock(&self.0)
     }
 
-    /// Puts a call after all earlier ones. `policy` is set if it submits a single task.
+    /// Puts a call after all earlier ones. `policy` is set if it submits a single job.
     pub(super) fn join(&self, mut keys: Vec<String>, policy: Option<KeyPolicy>) -> PlaceInLine<'_> {
         keys.sort_unstable();
         keys.dedup();
@@ -85,14 +85,14 @@ impl PlaceInLine<'_> {
     }
 
     /// Waits until the call may proceed and returns `None`, or until another call has answered it.
-    pub(crate) async fn wait(&self) -> Option<TaskId> {
+    pub(crate) async fn wait(&self) -> Option<JobId> {
         let call = self.call.as_ref()?;
         let mut waiting_for = &self.keys[..];
         loop {
             {
                 let lines = self.order.lines();
-                if let Some(task) = call.answer.get() {
-                    return Some(task.clone());
+                if let Some(job) = call.answer.get() {
+                    return Some(job.clone());
                 }
                 let is_first = |key: &&String| Arc::ptr_eq(&lines[*key].calls[0], call);
                 waiting_for = &waiting_for[waiting_for.iter().take_while(is_first).count()..];
@@ -104,13 +104,13 @@ impl PlaceInLine<'_> {
         }
     }
 
-    /// Answers the calls that were merged into this one, which has returned `tasks`.
-    pub(crate) fn finish(self, tasks: &[SubmittedTask]) {
-        let ([key], [task]) = (&self.keys[..], tasks) else { return };
+    /// Answers the calls that were merged into this one, which has returned `jobs`.
+    pub(crate) fn finish(self, jobs: &[SubmittedJob]) {
+        let ([key], [job]) = (&self.keys[..], jobs) else { return };
         let mut lines = self.order.lines();
         let Some(line) = lines.get_mut(key) else { return };
         for call in line.calls.drain(1..=std::mem::take(&mut line.merged)) {
-            let _ = call.answer.set(task.id.clone());
+            let _ = call.answer.set(job.id.clone());
             call.wake.notify_one();
         }
     }
@@ -149,19 +149,19 @@ mod tests {
         order.join(vec!["k".to_owned()], Some(KeyPolicy { replaces, ..KeyPolicy::default() }))
     }
 
-    fn task() -> TaskId {
-        TaskId::parse("t-0000000001").expect("a valid ID")
+    fn job() -> JobId {
+        JobId::parse("t-0000000001").expect("a valid ID")
     }
 
     #[test]
     fn call_is_only_answered_by_a_submission_that_began_after_it() {
         let order = KeyOrder::default();
         let [first, second, third] = [false; 3].map(|replaces| join(&order, replaces));
-        first.finish(&[SubmittedTask::created(task())]);
+        first.finish(&[SubmittedJob::created(job())]);
         let late = join(&order, false);
         assert_eq!(second.wait().now_or_never(), Some(None));
-        second.finish(&[SubmittedTask::found(task())]);
-        assert_eq!(third.wait().now_or_never(), Some(Some(task())));
+        second.finish(&[SubmittedJob::found(job())]);
+        assert_eq!(third.wait().now_or_never(), Some(Some(job())));
         assert_eq!(late.wait().now_or_never(), Some(None));
         drop((third, late));
         assert!(order.lines().is_empty());
@@ -178,8 +178,8 @@ mod tests {
         drop(fourth);
         assert_eq!(third.wait().now_or_never(), Some(None));
         assert_eq!(batch.wait().now_or_never(), None);
-        third.finish(&[SubmittedTask::found(task())]);
-        assert_eq!(second.wait().now_or_never(), Some(Some(task())));
+        third.finish(&[SubmittedJob::found(job())]);
+        assert_eq!(second.wait().now_or_never(), Some(Some(job())));
         assert_eq!(batch.wait().now_or_never(), Some(None));
     }
 }

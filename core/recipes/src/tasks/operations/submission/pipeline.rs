@@ -16,14 +16,14 @@ use super::marker::Marker;
 use super::numbering::numbers_exhausted;
 use super::request::{Contents, Draft, SentRequest};
 use super::reuse::Replacement;
-use super::{Submission, SubmittedTask};
+use super::{Submission, SubmittedJob};
 use crate::base::bulk::{batch_limit, has_unsent_in_order, window};
 use crate::base::driven::undriven;
 use crate::base::session::{ErrorClass, classify};
 use crate::tasks::layout::{Creator, Layout};
 use crate::tasks::operations::call_receipts::{is_receipt_conflict, receipt_ops};
 use crate::tasks::record::call_receipt::receipt_of;
-use crate::tasks::record::{TaskHead, TaskId};
+use crate::tasks::record::{JobHead, JobId};
 
 /// The maximum number of requests in flight.
 const MAX_IN_FLIGHT: usize = 16;
@@ -45,7 +45,7 @@ impl Submission<'_> {
         let mut outcome = Ok(());
         let mut has_failed = false;
         loop {
-            // Later tasks must not overtake a task that has to be sent again.
+            // Later jobs must not overtake a job that has to be sent again.
             while !has_failed
                 && in_flight.len() < window(&self.client, MAX_IN_FLIGHT)
                 && let Some(request) = next(self, creator)
@@ -91,12 +91,12 @@ impl Submission<'_> {
         self.has_undriven_replies && self.todo.is_empty() && !has_unsent_in_order(&self.client)
     }
 
-    /// Builds the request for the next admitted tasks, and removes them from `todo`. Returns `None`
+    /// Builds the request for the next admitted jobs, and removes them from `todo`. Returns `None`
     /// if there are none.
     ///
-    /// A task shares its multi with its key and its receipts, so they are written all or none.
+    /// A job shares its multi with its key and its receipts, so they are written all or none.
     pub(super) fn next_creation(&mut self, creator: &Creator) -> Option<Draft> {
-        let path = self.checkpoint.numbering().new_task_path(self.layout);
+        let path = self.checkpoint.numbering().new_job_path(self.layout);
         let floor = self.sequencer.floor(&self.checkpoint);
         let mut contents = Contents { floor, ..Contents::default() };
         let mut ops = Vec::new();
@@ -107,12 +107,12 @@ impl Submission<'_> {
             && let Some(&index) = self.todo.first()
         {
             let (head, payload) = &self.items[index];
-            let create = creator.new_task_op(path.clone(), head, payload);
+            let create = creator.new_job_op(path.clone(), head, payload);
             let receipt = receipt_ops(creator, self.layout, &head.id);
             let sizes = receipt.iter().chain([&create]).map(|op| self.client.multi_op_size(op));
             bytes += sizes.sum::<usize>() + key_bytes(self.layout, head);
             bytes += self.row_receipts.size_of(creator, &self.client, index);
-            // A request always includes its first task. A later task that exceeds the size limit
+            // A request always includes its first job. A later job that exceeds the size limit
             // stays queued for the next request, so do not remove its state before this check.
             if !creates.is_empty() && bytes > batch_limit(&self.client) {
                 break;
@@ -122,19 +122,19 @@ impl Submission<'_> {
             ops.extend(receipt);
             self.todo.pop_first();
             self.admitted -= 1;
-            contents.tasks.push((index, key));
+            contents.jobs.push((index, key));
             creates.push(create);
         }
 
-        let indices = contents.tasks.iter().map(|(index, _)| *index);
+        let indices = contents.jobs.iter().map(|(index, _)| *index);
         ops.extend(self.row_receipts.ops(creator, &self.client, indices));
-        // The creates must come last, in the order of `contents.tasks`. `created_task` reads only
+        // The creates must come last, in the order of `contents.jobs`. `created_job` reads only
         // the multi's last result, and `record_applied` counts down from that ID.
         ops.extend(creates);
         (!ops.is_empty()).then_some(Draft { contents, ops })
     }
 
-    /// Appends the operations that write the key of the task at `index`, if it has one.
+    /// Appends the operations that write the key of the job at `index`, if it has one.
     fn add_key_ops(
         &mut self,
         creator: &Creator,
@@ -154,29 +154,29 @@ impl Submission<'_> {
 
     /// Builds the request for the next replacement, and removes it from `replacements`.
     pub(super) fn next_replacement(&mut self, creator: &Creator) -> Option<Draft> {
-        let (index, Replacement { task, key, mut ops }) = self.replacements.pop_first()?;
+        let (index, Replacement { job, key, mut ops }) = self.replacements.pop_first()?;
         ops.extend(receipt_ops(creator, self.layout, &self.items[index].0.id));
         ops.extend(self.row_receipts.ops(creator, &self.client, [index].into_iter()));
-        let contents = Contents { tasks: vec![(index, Some(key))], replaced: Some(task), floor: 0 };
+        let contents = Contents { jobs: vec![(index, Some(key))], replaced: Some(job), floor: 0 };
         Some(Draft { contents, ops })
     }
 
-    /// Records the tasks of a request that was applied, the last of which is `last`.
-    pub(super) fn record_applied(&mut self, request: SentRequest, last: &TaskId) {
-        let Contents { tasks, replaced, .. } = request.contents;
+    /// Records the jobs of a request that was applied, the last of which is `last`.
+    pub(super) fn record_applied(&mut self, request: SentRequest, last: &JobId) {
+        let Contents { jobs, replaced, .. } = request.contents;
         self.has_written = true;
         let mut keys = Vec::new();
         // No other write can come between the creates of a multi, so their numbers are consecutive.
-        for ((index, key), task) in tasks.into_iter().rev().zip(downwards_from(last)) {
+        for ((index, key), job) in jobs.into_iter().rev().zip(downwards_from(last)) {
             match key {
                 Some(key) if replaced.is_some() => key.applied(),
                 Some(key) => {
                     let id = self.items[index].0.id.clone();
-                    keys.push(IncompleteKey { key, id, task: task.clone() });
+                    keys.push(IncompleteKey { key, id, job: job.clone() });
                 }
                 None => {}
             }
-            self.tasks[index] = Some(SubmittedTask { id: task, existed: replaced.is_some() });
+            self.jobs[index] = Some(SubmittedJob { id: job, existed: replaced.is_some() });
         }
         if replaced.is_none() {
             self.sequencer.record(&self.checkpoint, last);
@@ -184,10 +184,10 @@ impl Submission<'_> {
         complete_keys(&self.client, keys);
     }
 
-    /// Queues the tasks of a request that was not applied again. Their keys may have changed.
+    /// Queues the jobs of a request that was not applied again. Their keys may have changed.
     pub(super) fn requeue(&mut self, request: SentRequest) {
         self.row_receipts.forget_requests();
-        for (index, key) in request.contents.tasks {
+        for (index, key) in request.contents.jobs {
             if request.contents.replaced.is_some() {
                 self.duplicates.push_back(index);
             } else {
@@ -200,15 +200,15 @@ impl Submission<'_> {
     /// Handles a request that has failed. Returns `error` unless the request can be sent at once.
     fn handle_failure(&mut self, request: SentRequest, error: Error) -> Result<(), Error> {
         if may_have_applied(&error) {
-            // Sending it again could create its tasks twice, so recovery has to decide.
+            // Sending it again could create its jobs twice, so recovery has to decide.
             self.lost.push(request);
             return Err(error);
         }
 
         let is_due_to_marker = request.stamp.as_ref().is_some_and(|stamp| stamp.on_failure(&error));
-        let has_keys = request.contents.tasks.iter().any(|(_, key)| key.is_some());
+        let has_keys = request.contents.jobs.iter().any(|(_, key)| key.is_some());
         let creates = request.contents.replaced.is_none();
-        let len = request.contents.tasks.len();
+        let len = request.contents.jobs.len();
         self.requeue(request);
 
         match error.kind() {
@@ -216,11 +216,11 @@ impl Submission<'_> {
             _ if is_receipt_conflict(self.layout, &error) => return Err(error),
             // A parent may be missing. The next turn then creates the queue's znodes.
             Protocol(NoNode) if creates => self.refuted = Some(self.checkpoint),
-            // Another client has changed a key or the replaced task.
+            // Another client has changed a key or the replaced job.
             Protocol(NoNode | NodeExists | BadVersion) if has_keys => {}
             // The client's default ACL may deny the guards, so try once without them.
             Protocol(NoAuth) if has_keys && creates && take(&mut self.guards_keys) => {}
-            // There may still be room for fewer tasks.
+            // There may still be room for fewer jobs.
             Protocol(QuotaExceeded) if len > 1 => self.max_request_len = len / 2,
             _ => return Err(explain_refusal(error, self.layout)),
         }
@@ -232,21 +232,21 @@ impl Submission<'_> {
         !self.row_receipts.is_empty() && error.is(NoNode) && is_receipt_conflict(self.layout, error)
     }
 
-    /// Returns `true` if a request has created a task with too high a number.
-    fn is_exhausted(&self, request: &SentRequest, last: &TaskId) -> bool {
+    /// Returns `true` if a request has created a job with too high a number.
+    fn is_exhausted(&self, request: &SentRequest, last: &JobId) -> bool {
         request.contents.replaced.is_none()
             && self.checkpoint.numbering().is_exhausted(last.sequence(), self.last)
     }
 
-    /// Deletes the tasks and keys of a request whose numbers are too high, and returns an error. If
-    /// a task has already been assigned, the request counts as applied instead.
-    async fn withdraw(&mut self, request: SentRequest, last: TaskId) -> Result<(), Error> {
+    /// Deletes the jobs and keys of a request whose numbers are too high, and returns an error. If
+    /// a job has already been assigned, the request counts as applied instead.
+    async fn withdraw(&mut self, request: SentRequest, last: JobId) -> Result<(), Error> {
         let mut ops = Vec::new();
-        for ((index, key), task) in request.contents.tasks.iter().rev().zip(downwards_from(&last)) {
+        for ((index, key), job) in request.contents.jobs.iter().rev().zip(downwards_from(&last)) {
             let receipt = receipt_of(&self.items[*index].0.id);
             ops.extend(receipt.map(|name| MultiOp::delete(self.layout.receipt(name), 0)));
             ops.extend(self.row_receipts.of(*index).iter().map(|path| MultiOp::delete(path, 0)));
-            ops.push(MultiOp::delete(self.layout.task(&task), 0));
+            ops.push(MultiOp::delete(self.layout.job(&job), 0));
             ops.extend(key.iter().flat_map(GuardedKey::deletion_ops));
         }
         match self.client.multi(ops).await {
@@ -264,12 +264,12 @@ impl Submission<'_> {
 }
 
 /// Returns `last` and the IDs before it.
-fn downwards_from(last: &TaskId) -> impl Iterator<Item = TaskId> + use<> {
-    std::iter::once(last.clone()).chain((0..last.sequence()).rev().map(TaskId::from_sequence))
+fn downwards_from(last: &JobId) -> impl Iterator<Item = JobId> + use<> {
+    std::iter::once(last.clone()).chain((0..last.sequence()).rev().map(JobId::from_sequence))
 }
 
-/// Returns an upper bound on the size of the operations that write a task's key, in bytes.
-fn key_bytes(layout: &Layout, head: &TaskHead) -> usize {
+/// Returns an upper bound on the size of the operations that write a job's key, in bytes.
+fn key_bytes(layout: &Layout, head: &JobHead) -> usize {
     // Two operations name the key, in which a byte takes up to three characters.
     match head.options.key.len() {
         0 => 0,

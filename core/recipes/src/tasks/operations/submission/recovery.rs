@@ -1,8 +1,8 @@
 //! Determines the outcomes of the requests whose replies were lost.
 //!
 //! A request is only sent again on proof that it created nothing. The marker gives that proof, and
-//! so does a search that has read another task under every number that the request could have used.
-//! A task that cannot be found may have been deleted or be unreadable, so that proves nothing.
+//! so does a search that has read another job under every number that the request could have used.
+//! A job that cannot be found may have been deleted or be unreadable, so that proves nothing.
 
 use std::collections::HashMap;
 use std::ops::ControlFlow;
@@ -13,19 +13,19 @@ use pinfold_client::{Client, Error};
 use super::checkpoint::Checkpoint;
 use super::marker::Verdict;
 use super::request::SentRequest;
-use super::search::visit_tasks;
+use super::search::visit_jobs;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::decode;
 use crate::tasks::layout::Layout;
 use crate::tasks::operations::locate::locate;
-use crate::tasks::record::{IdHead, TaskHead, TaskId};
+use crate::tasks::record::{IdHead, JobHead, JobId};
 
 /// The outcome of a request whose reply was lost.
 #[derive(Clone, Debug)]
 pub(super) enum RequestFate {
-    /// The request was applied, and this is its last task.
-    Applied(TaskId),
-    /// Sending the request again cannot run a task twice.
+    /// The request was applied, and this is its last job.
+    Applied(JobId),
+    /// Sending the request again cannot run a job twice.
     Absent,
     /// The outcome is unknown for this reason.
     Unknown(&'static str),
@@ -34,7 +34,7 @@ pub(super) enum RequestFate {
 const DELETED: &str = "it may have been deleted or replaced, or this client may not read it";
 const UNFENCED: &str = "the request may still arrive from the expired session";
 
-/// A lost request whose tasks have to be searched for.
+/// A lost request whose jobs have to be searched for.
 struct Unproven {
     /// Its position among the lost requests.
     at: usize,
@@ -46,7 +46,7 @@ pub(super) struct Recovery<'a> {
     pub(super) client: &'a Client,
     pub(super) layout: &'a Layout,
     /// The batch to which the requests belong.
-    pub(super) items: &'a [(TaskHead, Bytes)],
+    pub(super) items: &'a [(JobHead, Bytes)],
     /// A checkpoint that precedes the requests.
     pub(super) checkpoint: &'a Checkpoint,
 }
@@ -66,8 +66,8 @@ impl Recovery<'_> {
             let may_arrive = verdict == Verdict::Open && request.sender != *self.client;
             fates.push(match (verdict, &request.contents.replaced) {
                 (Verdict::NotApplied, _) => RequestFate::Absent,
-                (Verdict::Applied, Some(task)) => RequestFate::Applied(task.clone()),
-                (_, Some(task)) => self.fate_of_replacement(request, task).await?,
+                (Verdict::Applied, Some(job)) => RequestFate::Applied(job.clone()),
+                (_, Some(job)) => self.fate_of_replacement(request, job).await?,
                 (_, None) => {
                     let may_be_absent = !may_arrive && verdict != Verdict::Applied;
                     unproven.push(Unproven { at, may_be_absent });
@@ -82,25 +82,25 @@ impl Recovery<'_> {
     }
 
     /// A replacement is guarded by the version of the key, so it is applied at most once. If the
-    /// task now has another payload, that of the request cannot have been its last one.
+    /// job now has another payload, that of the request cannot have been its last one.
     async fn fate_of_replacement(
         &self,
         request: &SentRequest,
-        task: &TaskId,
+        job: &JobId,
     ) -> Result<RequestFate, Error> {
-        let Some(found) = locate(self.client, self.layout, task).await? else {
+        let Some(found) = locate(self.client, self.layout, job).await? else {
             return Ok(RequestFate::Unknown(DELETED));
         };
         let stored = decode::<IdHead>(&found.into_record().0).map(|(head, _)| head.id);
         let is_own = |(index, _): &(usize, _)| stored.as_ref() == Ok(&self.items[*index].0.id);
-        Ok(if request.contents.tasks.iter().any(is_own) {
-            RequestFate::Applied(task.clone())
+        Ok(if request.contents.jobs.iter().any(is_own) {
+            RequestFate::Applied(job.clone())
         } else {
             RequestFate::Absent
         })
     }
 
-    /// Searches for the tasks of the `unproven` requests.
+    /// Searches for the jobs of the `unproven` requests.
     async fn search(
         &self,
         lost: &[SentRequest],
@@ -109,36 +109,36 @@ impl Recovery<'_> {
     ) -> Result<(), Error> {
         let &Recovery { client, layout, checkpoint, .. } = self;
         let synced = client.sync(layout.root());
-        let parent = client.exists(&layout.tasks());
+        let parent = client.exists(&layout.jobs());
         synced.await?;
         // Numbers start over in a recreated queue, where the checkpoint bounds nothing.
-        let parent = parent.await?.filter(|parent| parent.czxid == checkpoint.tasks.czxid);
+        let parent = parent.await?.filter(|parent| parent.czxid == checkpoint.jobs.czxid);
         let floor =
             unproven.iter().map(|request| lost[request.at].contents.floor).min().unwrap_or(0);
         let numbers = parent.map_or(0..u64::MAX, |parent| {
             floor.max(checkpoint.next_number())..checkpoint.numbering().next_number(&parent)
         });
 
-        // Any task of a request reveals the numbers of the others.
+        // Any job of a request reveals the numbers of the others.
         let mut wanted = HashMap::new();
         for Unproven { at, .. } in unproven {
-            for (later, (index, _)) in (0..).zip(lost[*at].contents.tasks.iter().rev()) {
+            for (later, (index, _)) in (0..).zip(lost[*at].contents.jobs.iter().rev()) {
                 wanted.insert(self.items[*index].0.id.as_str(), (*at, later));
             }
         }
         let mut missing = unproven.len();
-        let visit = |task: &TaskId, id: &str| {
+        let visit = |job: &JobId, id: &str| {
             if let Some(&(at, later)) = wanted.get(id)
                 && matches!(fates[at], RequestFate::Unknown(_))
             {
-                fates[at] = RequestFate::Applied(TaskId::from_sequence(task.sequence() + later));
+                fates[at] = RequestFate::Applied(JobId::from_sequence(job.sequence() + later));
                 missing -= 1;
             }
             if missing == 0 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         };
-        let visited = visit_tasks(client, layout, numbers.clone(), visit).await?;
+        let visited = visit_jobs(client, layout, numbers.clone(), visit).await?;
 
-        // A task that the search could not read may be one of ours. A request is therefore only
+        // A job that the search could not read may be one of ours. A request is therefore only
         // absent if every number in the range is accounted for.
         let has_read_all = visited.count == numbers.end.saturating_sub(numbers.start);
         let is_planted = is_planted(client, Failpoint::ResendUnproven);

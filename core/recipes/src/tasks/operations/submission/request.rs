@@ -1,4 +1,4 @@
-//! One multi of a submission, which creates several tasks or replaces one.
+//! One multi of a submission, which creates several jobs or replaces one.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use super::key::GuardedKey;
 use super::marker::{Marker, Stamp};
 use crate::base::bulk;
 use crate::base::session::invalid_argument;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// A request that has been sent.
 pub(super) struct SentRequest {
@@ -23,12 +23,12 @@ pub(super) struct SentRequest {
 /// The effect of a request.
 #[derive(Default)]
 pub(super) struct Contents {
-    /// The position in the batch of each task, and the key that the request writes for it. New
-    /// tasks receive consecutive numbers in this order.
-    pub(super) tasks: Vec<(usize, Option<GuardedKey>)>,
-    /// The task that the request replaces, if it creates none.
-    pub(super) replaced: Option<TaskId>,
-    /// A lower bound on the numbers of the new tasks.
+    /// The position in the batch of each job, and the key that the request writes for it. New
+    /// jobs receive consecutive numbers in this order.
+    pub(super) jobs: Vec<(usize, Option<GuardedKey>)>,
+    /// The job that the request replaces, if it creates none.
+    pub(super) replaced: Option<JobId>,
+    /// A lower bound on the numbers of the new jobs.
     pub(super) floor: u64,
 }
 
@@ -39,12 +39,12 @@ pub(super) struct Draft {
 }
 
 impl SentRequest {
-    /// Queues `ops` before this function returns. The future yields the request and its last task.
+    /// Queues `ops` before this function returns. The future yields the request and its last job.
     pub(super) fn send(
         client: &Client,
         marker: Option<&Arc<Marker>>,
         Draft { contents, ops }: Draft,
-    ) -> impl Future<Output = (SentRequest, Result<TaskId, Error>)> + Send + use<> {
+    ) -> impl Future<Output = (SentRequest, Result<JobId, Error>)> + Send + use<> {
         let (stamp, reply) = match marker {
             Some(marker) => {
                 let (stamp, reply) = marker.send(ops);
@@ -55,19 +55,19 @@ impl SentRequest {
         let request = SentRequest { contents, sender: client.clone(), stamp };
         async move {
             let last = reply.await.and_then(|results| match &request.contents.replaced {
-                Some(task) => Ok(task.clone()),
-                None => created_task(&results),
+                Some(job) => Ok(job.clone()),
+                None => created_job(&results),
             });
             (request, last)
         }
     }
 }
 
-/// Returns the task that the last operation of a multi has created.
-pub(crate) fn created_task(results: &[MultiResult]) -> Result<TaskId, Error> {
-    let task = match results.last() {
-        Some(MultiResult::Created { path, .. }) => path.rsplit('/').next().and_then(TaskId::parse),
+/// Returns the job that the last operation of a multi has created.
+pub(crate) fn created_job(results: &[MultiResult]) -> Result<JobId, Error> {
+    let job = match results.last() {
+        Some(MultiResult::Created { path, .. }) => path.rsplit('/').next().and_then(JobId::parse),
         _ => None,
     };
-    task.ok_or_else(|| invalid_argument(format!("unexpected reply to a create: {results:?}")))
+    job.ok_or_else(|| invalid_argument(format!("unexpected reply to a create: {results:?}")))
 }

@@ -19,20 +19,20 @@ use crate::tasks::operations::submission::admission::Admission;
 use crate::tasks::operations::submission::checkpoint::Checkpoint;
 use crate::tasks::operations::submission::marker::Markers;
 use crate::tasks::operations::submission::order::{KeyOrder, PlaceInLine};
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 
 /// The age at which the next submission replaces the checkpoint. This keeps the search after a
 /// lost reply short.
 const CHECKPOINT_LIFETIME: Duration = Duration::from_secs(1);
-/// The age at which a submission waits for a new checkpoint before it sends its tasks. The search
-/// after a lost reply reads every task since the checkpoint.
+/// The age at which a submission waits for a new checkpoint before it sends its jobs. The search
+/// after a lost reply reads every job since the checkpoint.
 const MAX_CHECKPOINT_AGE: Duration = Duration::from_secs(10);
 
-/// Lets concurrent submissions send their tasks in the order in which they started, and keeps the
+/// Lets concurrent submissions send their jobs in the order in which they started, and keeps the
 /// latest checkpoint of the queue.
 #[derive(Debug, Default)]
 pub(crate) struct Sequencer {
-    /// A fair lock. It is held across a request only if no task may be sent before the reply: until
+    /// A fair lock. It is held across a request only if no job may be sent before the reply: until
     /// the queue and the marker exist, and while the room in the queue and the keys are read.
     turn: tokio::sync::Mutex<TurnState>,
     known: Mutex<Option<KnownState>>,
@@ -76,7 +76,7 @@ impl TurnState {
     }
 }
 
-/// The right to send tasks, which passes to the next submission when it is dropped.
+/// The right to send jobs, which passes to the next submission when it is dropped.
 type Turn<'a> = tokio::sync::MutexGuard<'a, TurnState>;
 
 #[derive(Clone, Copy, Debug)]
@@ -84,7 +84,7 @@ struct KnownState {
     checkpoint: Checkpoint,
     /// When a submission last began to read a checkpoint.
     requested_at: Instant,
-    /// A lower bound on the numbers of all tasks that are sent from now on.
+    /// A lower bound on the numbers of all jobs that are sent from now on.
     floor: u64,
 }
 
@@ -94,13 +94,13 @@ impl Sequencer {
     }
 
     /// Puts a call after the earlier calls that share one of its `keys`. `policies` has an entry
-    /// for each task of the call.
+    /// for each job of the call.
     pub(crate) fn join(&self, keys: Vec<String>, policies: &[KeyPolicy]) -> PlaceInLine<'_> {
         self.key_order.join(keys, if let [only] = policies { Some(*only) } else { None })
     }
 
     /// Waits for the submissions that started earlier, and returns the latest checkpoint. The
-    /// caller must send its first tasks before it drops the guard.
+    /// caller must send its first jobs before it drops the guard.
     ///
     /// This method creates the queue's znodes if the queue is new. It also creates them if the
     /// latest checkpoint is `refuted`, which is one after which a create found its parent missing.
@@ -158,28 +158,28 @@ impl Sequencer {
         *lock(&self.acl_renewal) = renewal;
     }
 
-    /// Returns a lower bound on the number of a task that is sent now to the queue that
+    /// Returns a lower bound on the number of a job that is sent now to the queue that
     /// `checkpoint` describes. Numbers start over if a queue is deleted and recreated.
     pub(super) fn floor(&self, checkpoint: &Checkpoint) -> u64 {
         let known = self.known().filter(|known| known.is_same_queue(checkpoint));
         known.map_or(0, |known| known.floor).max(checkpoint.next_number())
     }
 
-    /// Records that `task` was created in the queue that `checkpoint` describes.
-    pub(super) fn record(&self, checkpoint: &Checkpoint, task: &TaskId) {
+    /// Records that `job` was created in the queue that `checkpoint` describes.
+    pub(super) fn record(&self, checkpoint: &Checkpoint, job: &JobId) {
         if let Some(known) = self.known().as_mut().filter(|known| known.is_same_queue(checkpoint)) {
-            known.floor = known.floor.max(task.sequence().saturating_add(1));
+            known.floor = known.floor.max(job.sequence().saturating_add(1));
         }
     }
 }
 
 impl KnownState {
     fn is_same_queue(&self, checkpoint: &Checkpoint) -> bool {
-        self.checkpoint.tasks.czxid == checkpoint.tasks.czxid
+        self.checkpoint.jobs.czxid == checkpoint.jobs.czxid
     }
 }
 
-/// Reads a checkpoint, after creating the queue's znodes if the queue is new. Returns once tasks
+/// Reads a checkpoint, after creating the queue's znodes if the queue is new. Returns once jobs
 /// may be sent with the checkpoint's numbering.
 pub(super) async fn open_queue(client: &Client, layout: &Layout) -> Result<Checkpoint, Error> {
     let mut checkpoint = Checkpoint::read(client, layout).await?;
@@ -203,7 +203,7 @@ async fn open_watched(
             layout.prepare(client).await?;
         }
         // The watch comes first, so that it reports any replacement after the checkpoint.
-        let watched = client.exists_watch(&layout.tasks());
+        let watched = client.exists_watch(&layout.jobs());
         let checkpoint = Checkpoint::read(client, layout).await?;
         let watch = match watched.await {
             Ok((Some(_), watch)) if !checkpoint.is_queue_missing => Some(watch),

@@ -1,7 +1,7 @@
-//! Declines a task that the worker's function cannot decode, as happens during a deployment.
+//! Declines a job that the worker's task cannot decode, as happens during a deployment.
 //!
-//! The task's header lists the workers that have declined it, and the master chooses one of them
-//! only if no other worker can run the task. The declining worker decides whether the task fails,
+//! The job's header lists the workers that have declined it, and the master chooses one of them
+//! only if no other worker can run the job. The declining worker decides whether the job fails,
 //! so declining also works under a master that does not know the list.
 
 use std::collections::BTreeMap;
@@ -16,11 +16,11 @@ use crate::base::bulk::window;
 use crate::base::payload::max_payload;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
-use crate::tasks::operations::settlement::{Failure, HeldTask, Misfit, Settlement};
+use crate::tasks::operations::settlement::{Failure, HeldJob, Misfit, Settlement};
 use crate::tasks::record::{WorkerHead, worker_head};
-use crate::tasks::worker::assignment::TaskRef;
+use crate::tasks::worker::assignment::JobRef;
 
-/// The maximum size of the list in a task's header, in bytes of JSON. The header must fit into a
+/// The maximum size of the list in a job's header, in bytes of JSON. The header must fit into a
 /// znode beside the largest payload, so no further worker is tried beyond this limit.
 const MAX_LIST_BYTES: usize = 12 << 10;
 
@@ -28,36 +28,36 @@ const MAX_LIST_BYTES: usize = 12 << 10;
 const MAX_IN_FLIGHT: usize = 16;
 
 impl HostHandle {
-    /// Leaves a task to the other workers that have its function, without using an attempt.
+    /// Leaves a job to the other workers that have its task, without using an attempt.
     ///
-    /// If all of them have declined the task, it continues with the payload `fallback`. Without a
+    /// If all of them have declined the job, it continues with the payload `fallback`. Without a
     /// fallback, it becomes a dead letter with `reason`, and this method returns `false`.
     ///
     /// # Errors
     /// Returns the same errors as [`crate::Worker::fail`].
     pub async fn decline(
         &self,
-        held: &impl TaskRef,
+        held: &impl JobRef,
         reason: String,
         fallback: Option<Bytes>,
     ) -> Result<bool, Error> {
-        let found = self.inspect(held, |task, client| (task.clone(), client.clone()));
-        let Some((task, client)) = found else {
+        let found = self.inspect(held, |job, client| (job.clone(), client.clone()));
+        let Some((job, client)) = found else {
             self.free_slot(held);
-            return Err(self.not_held_error(held.task()));
+            return Err(self.not_held_error(held.job()));
         };
 
-        // The box keeps this rare search out of the future that finishes every task.
-        let search = || find_untried_worker(&client, &task);
+        // The box keeps this rare search out of the future that finishes every job.
+        let search = || find_untried_worker(&client, &job);
         let search = Box::pin(retry_on_disconnect(&client, search)).await;
 
-        // A fallback contains the results of the task's inputs, so it may be too large to store.
-        let room = max_payload(&client).saturating_sub(task.head.options.links.stored_len());
-        let fallback = fallback.filter(|payload| !task.has_placeholders() || payload.len() <= room);
+        // A fallback contains the results of the job's inputs, so it may be too large to store.
+        let room = max_payload(&client).saturating_sub(job.head.options.links.stored_len());
+        let fallback = fallback.filter(|payload| !job.has_placeholders() || payload.len() <= room);
         let (declined_by, payload, is_delayed) = match (search, fallback) {
-            (Ok(Some(all)), _) => (all, None, task.head.history.declined_by.contains_key(&self.id)),
+            (Ok(Some(all)), _) => (all, None, job.head.history.declined_by.contains_key(&self.id)),
             (Err(error), _) if !error.is(NoAuth) => {
-                (task.head.history.declined_by.clone(), None, true)
+                (job.head.history.declined_by.clone(), None, true)
             }
             (_, Some(fallback)) => (BTreeMap::new(), Some(fallback), false),
             (_, None) => {
@@ -73,31 +73,31 @@ impl HostHandle {
     }
 }
 
-/// Looks for a live worker that can run `task` and has not declined it. If there is one, returns
+/// Looks for a live worker that can run `job` and has not declined it. If there is one, returns
 /// the new value of the header's `declined_by`.
 async fn find_untried_worker(
     client: &Client,
-    task: &HeldTask,
+    job: &HeldJob,
 ) -> Result<Option<BTreeMap<String, i64>>, Error> {
-    let parent = task.layout.workers();
+    let parent = job.layout.workers();
     let synced = client.sync(&parent);
     let listed = client.get_children(&parent);
     synced.await?;
     let mut workers = none_if_missing(listed.await)?.unwrap_or_default().0;
     workers.sort_unstable();
 
-    let mut declined_by = task.head.history.declined_by.clone();
+    let mut declined_by = job.head.history.declined_by.clone();
     declined_by.retain(|worker, _| workers.binary_search(worker).is_ok());
-    declined_by.insert(task.worker.clone(), task.czxid);
+    declined_by.insert(job.worker.clone(), job.czxid);
     if serde_json::to_vec(&declined_by).is_ok_and(|json| json.len() > MAX_LIST_BYTES) {
         return Ok(None);
     }
 
-    let needs = &task.head.options.needs;
+    let needs = &job.head.options.needs;
     // The workers that have not declined come first, so the first batch usually ends the search.
     workers.sort_by_key(|worker| declined_by.contains_key(worker));
     for batch in workers.chunks(window(client, MAX_IN_FLIGHT)) {
-        let reads: Vec<_> = batch.iter().map(|id| client.get(&task.layout.worker(id))).collect();
+        let reads: Vec<_> = batch.iter().map(|id| client.get(&job.layout.worker(id))).collect();
         for (id, read) in batch.iter().zip(join_all(reads).await) {
             let Some((data, stat)) = none_if_unreadable(read)? else { continue };
             // A worker that has registered again under the same ID may run other code.

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use super::{Entry, InputState, Stage, TaskTable};
+use super::{Entry, InputState, JobTable, Stage};
 use crate::base::invariants::should_check;
 
-impl TaskTable {
+impl JobTable {
     /// Panics if the table is inconsistent. Does nothing outside of tests and simulations.
     pub(crate) fn check_invariants(&self) {
         if !should_check(self.entries.len()) {
@@ -36,41 +36,38 @@ impl TaskTable {
     /// Checks that an entry has what it needs to leave its stage.
     fn check_entry(&self, entry: &Entry) {
         let key = entry.key();
-        let (_, task) = &key;
+        let (_, job) = &key;
         let stage = &entry.stage;
         if entry.settling {
             let has_ended =
                 matches!(stage, Stage::Running | Stage::Refused | Stage::Interrupted(_));
-            assert!(has_ended, "{task} is {stage:?} during its settlement");
+            assert!(has_ended, "{job} is {stage:?} during its settlement");
             return;
         }
 
         match stage {
-            Stage::Offered => assert!(self.slots.has_offer(&key), "{task} has no deadline"),
+            Stage::Offered => assert!(self.slots.has_offer(&key), "{job} has no deadline"),
             Stage::Starting(_) | Stage::Resolving(_) | Stage::Ready => {
-                assert!(self.slots.has_handler(&key), "{task} is {stage:?} without a slot");
+                assert!(self.slots.has_handler(&key), "{job} is {stage:?} without a slot");
             }
             Stage::Handed => {
-                assert!(self.handed.contains(&key), "{task} cannot be admitted");
-                assert!(
-                    self.slots.has_offer(&key) && self.is_watched,
-                    "{task} is never taken back"
-                );
+                assert!(self.handed.contains(&key), "{job} cannot be admitted");
+                assert!(self.slots.has_offer(&key) && self.is_watched, "{job} is never taken back");
             }
             Stage::Running => {
                 assert!(
                     entry.is_recorded || self.is_watched,
-                    "the start of {task} is never recorded"
+                    "the start of {job} is never recorded"
                 );
             }
             Stage::Interrupted(_) => {
-                assert!(self.interrupted.contains(&key), "{task} is never settled");
+                assert!(self.interrupted.contains(&key), "{job} is never settled");
             }
             Stage::Waiting | Stage::Refused => {}
         }
 
         if matches!(stage, Stage::Ready | Stage::Handed | Stage::Running) {
-            assert!(matches!(entry.inputs, InputState::Ready(_)), "{task} lacks its inputs");
+            assert!(matches!(entry.inputs, InputState::Ready(_)), "{job} lacks its inputs");
         }
     }
 }

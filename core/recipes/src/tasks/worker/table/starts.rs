@@ -1,4 +1,4 @@
-//! Starts tasks, and decides when the start record is written: before the handler of an offer runs,
+//! Starts jobs, and decides when the start record is written: before the handler of an offer runs,
 //! and once the handler of an ordinary assignment has run for [`RECORD_DELAY`].
 
 use std::sync::Arc;
@@ -7,16 +7,16 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{Entry, InputState, Stage, TaskTable};
+use super::{Entry, InputState, JobTable, Stage};
 use crate::base::guard::is_alive_at;
 use crate::tasks::model::offers::RECORD_DELAY;
-use crate::tasks::operations::settlement::HeldTask;
-use crate::tasks::record::TaskId;
+use crate::tasks::operations::settlement::HeldJob;
+use crate::tasks::record::JobId;
 use crate::tasks::worker::assignment::Assignment;
 use crate::tasks::worker::slots::AssignmentKey;
 
 impl Entry {
-    /// Returns the stage of a task that no longer waits for the start record.
+    /// Returns the stage of a job that no longer waits for the start record.
     fn stage_after_start(&self, waiter: Option<oneshot::Sender<()>>) -> Stage {
         match (&self.inputs, waiter) {
             (InputState::Ready(_), None) => Stage::Ready,
@@ -36,11 +36,11 @@ impl Entry {
     }
 }
 
-impl TaskTable {
-    /// Returns the next task that may run. If there is none, starts waiting tasks.
+impl JobTable {
+    /// Returns the next job that may run. If there is none, starts waiting jobs.
     ///
-    /// If the application runs one task at a time, this starts exactly one task. If it asks while
-    /// `n` tasks are still running, this starts up to `n` more offers, which share one write.
+    /// If the application runs one job at a time, this starts exactly one job. If it asks while
+    /// `n` jobs are still running, this starts up to `n` more offers, which share one write.
     pub(crate) fn next_started(&mut self) -> Option<Assignment> {
         self.on_asked();
         if self.ready.is_empty() && self.starting.is_empty() {
@@ -54,60 +54,60 @@ impl TaskTable {
                 }
             }
         }
-        let (_, task) = self.ready.first()?.clone();
-        Some(self.advance(&task, Stage::Running)?.assignment())
+        let (_, job) = self.ready.first()?.clone();
+        Some(self.advance(&job, Stage::Running)?.assignment())
     }
 
-    /// Starts a task that has been offered to the application. `started` is notified when the
-    /// handler may run, and dropped if it must not. Without it, the task becomes ready.
+    /// Starts a job that has been offered to the application. `started` is notified when the
+    /// handler may run, and dropped if it must not. Without it, the job becomes ready.
     pub(crate) fn begin(
         &mut self,
-        task: &TaskId,
+        job: &JobId,
         token: Option<i64>,
         started: Option<oneshot::Sender<()>>,
     ) {
-        let Some(key) = self.slot_key(task, token) else { return };
-        let entry = self.entries.get(task).filter(|entry| entry.is_open(token));
+        let Some(key) = self.slot_key(job, token) else { return };
+        let entry = self.entries.get(job).filter(|entry| entry.is_open(token));
         if entry.is_some_and(|entry| matches!(entry.stage, Stage::Offered)) {
-            self.start(task, started);
+            self.start(job, started);
             self.slots.start(key);
         } else {
             self.slots.free_offer(&key);
         }
     }
 
-    /// Returns `true` if a task may run without waiting for the start record.
+    /// Returns `true` if a job may run without waiting for the start record.
     ///
     /// While the servers are silent, an ordinary assignment is treated like an offer. Its start
     /// then queues behind the unanswered writes, so a slow link only slows the worker down.
-    pub(super) fn may_run_first(&self, task: &TaskId, now: Instant) -> bool {
-        self.entries.get(task).is_some_and(|Entry { held_task, client, .. }| {
-            held_task.head.is_ordinary()
+    pub(super) fn may_run_first(&self, job: &JobId, now: Instant) -> bool {
+        self.entries.get(job).is_some_and(|Entry { held_job, client, .. }| {
+            held_job.head.is_ordinary()
                 && !self.replies.are_overdue(now)
                 && is_alive_at(client, now)
         })
     }
 
-    /// Starts a task. The caller must give it a slot.
-    fn start(&mut self, task: &TaskId, waiter: Option<oneshot::Sender<()>>) {
+    /// Starts a job. The caller must give it a slot.
+    fn start(&mut self, job: &JobId, waiter: Option<oneshot::Sender<()>>) {
         let now = Instant::now();
-        if let Some(stage) = self.prepare_start(task, self.may_run_first(task, now), waiter) {
-            self.advance_at(task, stage, now);
+        if let Some(stage) = self.prepare_start(job, self.may_run_first(job, now), waiter) {
+            self.advance_at(job, stage, now);
         }
     }
 
-    /// Asks the worker loop for what a task still needs before its handler may run: its inputs, and
-    /// its start record unless it `runs_first`. Returns the stage to which the task must advance.
+    /// Asks the worker loop for what a job still needs before its handler may run: its inputs, and
+    /// its start record unless it `runs_first`. Returns the stage to which the job must advance.
     pub(super) fn prepare_start(
         &mut self,
-        task: &TaskId,
+        job: &JobId,
         runs_first: bool,
         waiter: Option<oneshot::Sender<()>>,
     ) -> Option<Stage> {
-        let entry = self.entries.get_mut(task)?;
+        let entry = self.entries.get_mut(job)?;
         if let InputState::Unread = entry.inputs {
             entry.inputs = InputState::Reading;
-            self.unread.push(Arc::clone(&entry.held_task));
+            self.unread.push(Arc::clone(&entry.held_job));
         }
 
         // If the handler runs first, `check_handlers` decides later whether it needs a record.
@@ -130,7 +130,7 @@ impl TaskTable {
     pub(crate) fn check_handlers(&mut self, now: Instant) -> Option<Instant> {
         self.expire_offers(now);
 
-        // A task whose handler has not been called keeps the checks going, but it counts from
+        // A job whose handler has not been called keeps the checks going, but it counts from
         // `now`, so it never makes the record due.
         let is_pending = |entry: &&Entry| {
             let is_unrecorded = entry.is_started() && !entry.is_recorded && !entry.settling;
@@ -154,58 +154,58 @@ impl TaskTable {
         self.is_record_due || !self.starting.is_empty()
     }
 
-    /// Returns the tasks that wait for the start record, in order of assignment.
-    pub(crate) fn starting(&self) -> impl Iterator<Item = &HeldTask> {
-        self.starting.iter().filter_map(|(_, task)| Some(&*self.entries.get(task)?.held_task))
+    /// Returns the jobs that wait for the start record, in order of assignment.
+    pub(crate) fn starting(&self) -> impl Iterator<Item = &HeldJob> {
+        self.starting.iter().filter_map(|(_, job)| Some(&*self.entries.get(job)?.held_job))
     }
 
-    /// Returns the tasks whose handlers have been called before their start was recorded.
+    /// Returns the jobs whose handlers have been called before their start was recorded.
     pub(crate) fn unrecorded(&self) -> impl Iterator<Item = AssignmentKey> {
         self.entries.values().filter(|entry| entry.is_unrecorded()).map(Entry::key)
     }
 
     /// Returns `true` if the start of this assignment is known to be durable.
-    pub(crate) fn is_recorded(&self, task: &TaskId, token: i64) -> bool {
+    pub(crate) fn is_recorded(&self, job: &JobId, token: i64) -> bool {
         self.entries
-            .get(task)
-            .is_some_and(|entry| entry.held_task.czxid == token && entry.is_recorded)
+            .get(job)
+            .is_some_and(|entry| entry.held_job.czxid == token && entry.is_recorded)
     }
 
-    /// Notes that the start record covers `keys`, and lets those tasks run that have waited for it.
+    /// Notes that the start record covers `keys`, and lets those jobs run that have waited for it.
     pub(crate) fn confirm_starts(&mut self, keys: &[AssignmentKey]) {
         if std::mem::take(&mut self.is_record_due) {
             self.replies.on_answered(Instant::now());
         }
-        for (token, task) in keys {
-            let entry = self.entries.get_mut(task).filter(|entry| entry.held_task.czxid == *token);
+        for (token, job) in keys {
+            let entry = self.entries.get_mut(job).filter(|entry| entry.held_job.czxid == *token);
             let Some(entry) = entry else { continue };
             entry.is_recorded = true;
             if let Stage::Starting(waiter) = &mut entry.stage {
                 let waiter = waiter.take();
                 let stage = entry.stage_after_start(waiter);
-                self.advance(task, stage);
+                self.advance(job, stage);
             }
         }
     }
 
-    /// Returns the tasks whose inputs must be read. [`TaskTable::on_resolved`] must follow for
-    /// each, unless the task is settled.
-    pub(crate) fn take_unread(&mut self) -> Vec<Arc<HeldTask>> {
+    /// Returns the jobs whose inputs must be read. [`JobTable::on_resolved`] must follow for
+    /// each, unless the job is settled.
+    pub(crate) fn take_unread(&mut self) -> Vec<Arc<HeldJob>> {
         std::mem::take(&mut self.unread)
     }
 
-    /// Stores the payload with the results of a task's inputs, and lets the task run unless it
-    /// waits for the start record. Does nothing if the worker has lost the task.
-    pub(crate) fn on_resolved(&mut self, held_task: &HeldTask, payload: Bytes) {
-        let entry = self.entries.get_mut(&held_task.task);
-        let Some(entry) = entry.filter(|entry| entry.is_open(Some(held_task.czxid))) else {
+    /// Stores the payload with the results of a job's inputs, and lets the job run unless it
+    /// waits for the start record. Does nothing if the worker has lost the job.
+    pub(crate) fn on_resolved(&mut self, held_job: &HeldJob, payload: Bytes) {
+        let entry = self.entries.get_mut(&held_job.job);
+        let Some(entry) = entry.filter(|entry| entry.is_open(Some(held_job.czxid))) else {
             return;
         };
         entry.inputs = InputState::Ready(Some(payload));
         if let Stage::Resolving(waiter) = &mut entry.stage {
             let waiter = waiter.take();
             let stage = entry.stage_after_start(waiter);
-            self.advance(&held_task.task, stage);
+            self.advance(&held_job.job, stage);
         }
     }
 }

@@ -32,14 +32,14 @@ use crate::tasks::operations::dead_letter::unreadable_letter_op;
 use crate::tasks::operations::inputs::Unresolved;
 use crate::tasks::operations::job_log;
 use crate::tasks::operations::locate::revocation_reason;
-use crate::tasks::operations::settlement::{HeldTask, Settlement, commit_settlement};
+use crate::tasks::operations::settlement::{HeldJob, Settlement, commit_settlement};
 use crate::tasks::record::starts::StartRecord;
-use crate::tasks::record::{Cause, TaskHead, TaskId};
+use crate::tasks::record::{Cause, JobHead, JobId};
 use crate::tasks::worker::assignment::WorkerEvent;
-use crate::tasks::worker::held_tasks::HeldTasks;
-use crate::tasks::worker::table::TaskTable;
+use crate::tasks::worker::held_tasks::HeldJobs;
+use crate::tasks::worker::table::JobTable;
 
-/// How long a handler may keep running while the worker reads why its task was revoked. The reason
+/// How long a handler may keep running while the worker reads why its job was revoked. The reason
 /// is stored with the payload, which can take long to read.
 const REASON_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -83,10 +83,10 @@ impl WorkerLoop {
             if writes.is_empty() && reads.answered >= last_listed {
                 writes.extend(reads.starts.write(self));
             }
-            for held_task in self.held_tasks.apply(TaskTable::take_unread) {
-                let held_tasks = Arc::clone(&self.held_tasks);
+            for held_job in self.held_jobs.apply(JobTable::take_unread) {
+                let held_jobs = Arc::clone(&self.held_jobs);
                 let client = self.client.clone();
-                tokio::spawn(resolve_inputs(held_tasks, client, held_task, registered));
+                tokio::spawn(resolve_inputs(held_jobs, client, held_job, registered));
             }
 
             let mut fetched = Vec::new();
@@ -100,12 +100,12 @@ impl WorkerLoop {
                 },
                 Some(next) = writes.next() => written = Some(next?),
                 Some(next) = reads.fetches.next() => fetched.push(next),
-                () = self.held_tasks.starting.notified() => {}
+                () = self.held_jobs.starting.notified() => {}
             }
             fetched.extend(std::iter::from_fn(|| reads.fetches.next().now_or_never().flatten()));
 
             // All events that the server sent before the replies are queued by now. They come
-            // first, so that no reply adds or starts a task that is known to be revoked.
+            // first, so that no reply adds or starts a job that is known to be revoked.
             reads.handle_queued_events(&mut watch);
             if let Some(outcome) = written {
                 reads.on_starts_written(outcome);
@@ -116,7 +116,7 @@ impl WorkerLoop {
         }
     }
 
-    /// Lists the assignments under `parent`, revokes the held tasks that are not among them, and
+    /// Lists the assignments under `parent`, revokes the held jobs that are not among them, and
     /// begins to read the listed ones.
     async fn list_assignments(
         &self,
@@ -128,63 +128,63 @@ impl WorkerLoop {
         let starts = StartRecord::read(&self.client, &self.layout, &self.options.id);
         let (names, _) =
             none_if_missing(self.client.get_children(parent).await)?.unwrap_or_default();
-        let listed: HashSet<TaskId> = names.iter().filter_map(|name| TaskId::parse(name)).collect();
+        let listed: HashSet<JobId> = names.iter().filter_map(|name| JobId::parse(name)).collect();
         let (record, version) = starts.await?;
         let mut reads = PendingReads::new(self, registered, StartWriter::new(record, version));
 
-        for task in self.held_tasks.read(TaskTable::open_tasks) {
-            if !listed.contains(&task) {
-                reads.revoke(task);
+        for job in self.held_jobs.read(JobTable::open_jobs) {
+            if !listed.contains(&job) {
+                reads.revoke(job);
             }
         }
 
-        // A task that is already held is read too. While there was no watch, it may have been
+        // A job that is already held is read too. While there was no watch, it may have been
         // cancelled, or revoked and assigned again.
-        let mut listed: Vec<TaskId> = listed.into_iter().collect();
+        let mut listed: Vec<JobId> = listed.into_iter().collect();
         listed.sort_unstable();
-        for task in listed {
-            reads.read_assignment(task);
+        for job in listed {
+            reads.read_assignment(job);
         }
         Ok(reads)
     }
 }
 
-/// Reads the results that a starting task receives, or ends the attempt if that is impossible. This
+/// Reads the results that a starting job receives, or ends the attempt if that is impossible. This
 /// outlasts a disconnect.
 async fn resolve_inputs(
-    held_tasks: Arc<HeldTasks>,
+    held_jobs: Arc<HeldJobs>,
     client: Client,
-    held_task: Arc<HeldTask>,
+    held_job: Arc<HeldJob>,
     registered: i64,
 ) {
-    let known = lock(&held_tasks.recent_results).inputs_of(&held_task, registered);
-    let settlement = match held_task.resolve_payload(&client, known).await {
-        Ok(payload) => return held_tasks.update(|table| table.on_resolved(&held_task, payload)),
-        // The worker loop drops all tasks when the session ends.
+    let known = lock(&held_jobs.recent_results).inputs_of(&held_job, registered);
+    let settlement = match held_job.resolve_payload(&client, known).await {
+        Ok(payload) => return held_jobs.update(|table| table.on_resolved(&held_job, payload)),
+        // The worker loop drops all jobs when the session ends.
         Err(Unresolved::Interrupted(_)) => return,
         Err(Unresolved::Ended(settlement)) => settlement,
     };
 
-    let task = &held_task.task;
-    let token = Some(held_task.czxid);
-    if held_tasks.update(|table| table.begin_settlement(task, token)).is_none() {
+    let job = &held_job.job;
+    let token = Some(held_job.czxid);
+    if held_jobs.update(|table| table.begin_settlement(job, token)).is_none() {
         return;
     }
-    let mut held_task = Arc::unwrap_or_clone(held_task);
-    held_task.return_reason = Some(ReturnReason::InputUnavailable);
-    let outcome = held_task.settle(&client, &settlement).await;
-    // A task that is kept returns to the queue, like any other that the worker does not run.
+    let mut held_job = Arc::unwrap_or_clone(held_job);
+    held_job.return_reason = Some(ReturnReason::InputUnavailable);
+    let outcome = held_job.settle(&client, &settlement).await;
+    // A job that is kept returns to the queue, like any other that the worker does not run.
     let is_kept = outcome.is_err_and(|error| {
         classify(&error) == ErrorClass::Rejected && error.kind() != ErrorKind::ClaimLost
     });
-    held_tasks.update(|table| table.finish_settlement(&held_task, is_kept));
+    held_jobs.update(|table| table.finish_settlement(&held_job, is_kept));
 }
 
 /// The result of a background request. Results are processed in the order in which the requests
 /// were sent.
 enum Fetched {
     /// An assignment that was read, with the serial number of the read.
-    Assignment { task: TaskId, number: u64, outcome: Result<(Bytes, Stat), Error> },
+    Assignment { job: JobId, number: u64, outcome: Result<(Bytes, Stat), Error> },
     /// The cause and reason for the oldest pending revocation.
     Revocation(Cause, String),
     /// The result of declining or dead-lettering an assignment that this worker cannot run.
@@ -200,16 +200,16 @@ struct PendingReads<'a> {
     registered: i64,
     starts: StartWriter,
     fetches: Fetches,
-    /// The number of the latest read for each task. The results of older reads are ignored.
-    latest: BTreeMap<TaskId, u64>,
+    /// The number of the latest read for each job. The results of older reads are ignored.
+    latest: BTreeMap<JobId, u64>,
     /// The assignments that must be read again, because a cancellation may have marked them.
-    changed: BTreeSet<TaskId>,
+    changed: BTreeSet<JobId>,
     /// The zxid of the latest new assignment, if the server has sent it. The multi that creates an
     /// assignment can also write it.
     created_zxid: Option<i64>,
-    /// The revoked tasks and their fencing tokens, oldest first. Each task is waiting for the
+    /// The revoked jobs and their fencing tokens, oldest first. Each job is waiting for the
     /// response to a read that fetches the reason for its revocation.
-    revoked: VecDeque<(TaskId, i64)>,
+    revoked: VecDeque<(JobId, i64)>,
     /// The number of the last read that was queued.
     queued: u64,
     /// The number of the last read that was answered.
@@ -218,7 +218,7 @@ struct PendingReads<'a> {
 
 impl Drop for PendingReads<'_> {
     /// Reports pending revocations without waiting for their reasons, because the application must
-    /// stop working on those tasks.
+    /// stop working on those jobs.
     fn drop(&mut self) {
         while !self.revoked.is_empty() {
             self.emit_revocation(
@@ -250,55 +250,54 @@ impl<'a> PendingReads<'a> {
         while let Some((event, node)) = watch.try_next_with_data() {
             self.handle_event(&event, node);
         }
-        while let Some(task) = self.changed.pop_first() {
-            self.read_assignment(task);
+        while let Some(job) = self.changed.pop_first() {
+            self.read_assignment(job);
         }
     }
 
     fn handle_event(&mut self, event: &WatchEvent, node: Option<(Bytes, Stat)>) {
-        let Some(QueueNode::Assignment(_, task)) = self.worker.layout.parse_path(&event.path)
-        else {
+        let Some(QueueNode::Assignment(_, job)) = self.worker.layout.parse_path(&event.path) else {
             return;
         };
         match event.kind {
             EventKind::Created => {
                 self.created_zxid = Some(event.zxid).filter(|zxid| *zxid > 0);
-                self.on_created(task, node);
+                self.on_created(job, node);
             }
             EventKind::DataChanged
                 if self.created_zxid != Some(event.zxid) && self.knows_marks() =>
             {
-                self.changed.insert(task);
+                self.changed.insert(job);
             }
             EventKind::Deleted => {
-                self.changed.remove(&task);
-                self.latest.remove(&task);
-                self.starts.remove(&task);
-                self.revoke(task);
+                self.changed.remove(&job);
+                self.latest.remove(&job);
+                self.starts.remove(&job);
+                self.revoke(job);
             }
             _ => {}
         }
     }
 
-    fn on_created(&mut self, task: TaskId, node: Option<(Bytes, Stat)>) {
+    fn on_created(&mut self, job: JobId, node: Option<(Bytes, Stat)>) {
         match node {
             Some((data, stat)) if self.answered == self.queued => {
-                self.add_assignment(task, &data, &stat);
+                self.add_assignment(job, &data, &stat);
             }
             // A start record covers all older assignments, so none may overtake a pending read.
-            Some(node) => self.await_assignment(task, ready(Ok(node))),
-            None => self.read_assignment(task),
+            Some(node) => self.await_assignment(job, ready(Ok(node))),
+            None => self.read_assignment(job),
         }
     }
 
     fn knows_marks(&self) -> bool {
-        self.worker.held_tasks.outlasts_outages.load(Ordering::Relaxed)
+        self.worker.held_jobs.outlasts_outages.load(Ordering::Relaxed)
     }
 
     fn on_fetched(&mut self, fetched: Fetched) -> Result<(), Error> {
         match fetched {
-            Fetched::Assignment { task, number, outcome } => {
-                self.on_assignment_read(task, number, none_if_unreadable(outcome)?);
+            Fetched::Assignment { job, number, outcome } => {
+                self.on_assignment_read(job, number, none_if_unreadable(outcome)?);
             }
             Fetched::Revocation(cause, reason) => self.emit_revocation(cause, reason),
             Fetched::Rejected(outcome) => self.on_rejected(outcome)?,
@@ -310,25 +309,25 @@ impl<'a> PendingReads<'a> {
         self.starts.finish(&outcome);
         match outcome {
             StartOutcome::Recorded(keys) => {
-                self.worker.held_tasks.update(|table| table.confirm_starts(&keys));
+                self.worker.held_jobs.update(|table| table.confirm_starts(&keys));
             }
             // If the assignment still exists, the read offers it again at its new version.
-            StartOutcome::Changed(task) => {
-                self.revoke(task.clone());
-                self.read_assignment(task);
+            StartOutcome::Changed(job) => {
+                self.revoke(job.clone());
+                self.read_assignment(job);
             }
             StartOutcome::Retry(_) => {}
         }
     }
 
-    /// Removes a revoked task from the worker's table. Any later attempt to commit its result then
-    /// fails. If the task was running, we notify the application once we have read the reason.
-    fn revoke(&mut self, task: TaskId) {
-        let Some(token) = self.worker.held_tasks.update(|table| table.remove(&task)) else {
+    /// Removes a revoked job from the worker's table. Any later attempt to commit its result then
+    /// fails. If the job was running, we notify the application once we have read the reason.
+    fn revoke(&mut self, job: JobId) {
+        let Some(token) = self.worker.held_jobs.update(|table| table.remove(&job)) else {
             return;
         };
-        let lookup = revocation_reason(&self.worker.client, &self.worker.layout, &task);
-        self.revoked.push_back((task, token));
+        let lookup = revocation_reason(&self.worker.client, &self.worker.layout, &job);
+        self.revoked.push_back((job, token));
         self.fetches.push_back(Box::pin(async move {
             let unknown = |_| {
                 (Cause::Vanished, "revoked for a reason that could not be read in time".to_owned())
@@ -339,9 +338,9 @@ impl<'a> PendingReads<'a> {
     }
 
     fn emit_revocation(&mut self, cause: Cause, reason: String) {
-        if let Some((task, token)) = self.revoked.pop_front() {
-            job_log::revoked(&task, &self.worker.options.id, cause);
-            self.worker.events.push(WorkerEvent::Revoked { task, token, cause, reason });
+        if let Some((job, token)) = self.revoked.pop_front() {
+            job_log::revoked(&job, &self.worker.options.id, cause);
+            self.worker.events.push(WorkerEvent::Revoked { task: job, token, cause, reason });
         }
     }
 
@@ -357,116 +356,116 @@ impl<'a> PendingReads<'a> {
         }
     }
 
-    fn dead_letter_unreadable(&mut self, task: &TaskId, data: &Bytes, stat: &Stat, reason: String) {
+    fn dead_letter_unreadable(&mut self, job: &JobId, data: &Bytes, stat: &Stat, reason: String) {
         let worker = self.worker;
-        let path = worker.layout.assignment(&worker.options.id, task);
+        let path = worker.layout.assignment(&worker.options.id, job);
         let delete = MultiOp::Delete { path, version: stat.version };
         let data = data.clone();
         let client = worker.client.clone();
         let layout = worker.layout.clone();
-        let task = task.clone();
+        let job = job.clone();
         self.fetches.push_back(Box::pin(async move {
             let committed = async {
                 let creator = layout.creator(&client).await?;
-                let dead = unreadable_letter_op(&creator, &client, &layout, &task, &data, reason);
-                commit_settlement(&client, &layout, &task, vec![delete, dead]).await
+                let dead = unreadable_letter_op(&creator, &client, &layout, &job, &data, reason);
+                commit_settlement(&client, &layout, &job, vec![delete, dead]).await
             };
             Fetched::Rejected(committed.await.map(drop))
         }));
     }
 
-    /// Declines a task because the worker has no function to run it.
+    /// Declines a job because the worker has no task to run it.
     ///
     /// This happens if the master has chosen an earlier worker with the same ID.
-    fn decline(&mut self, held_task: HeldTask) {
+    fn decline(&mut self, held_job: HeldJob) {
         let client = self.worker.client.clone();
         self.fetches.push_back(Box::pin(async move {
-            Fetched::Rejected(held_task.settle(&client, &Settlement::Declined).await)
+            Fetched::Rejected(held_job.settle(&client, &Settlement::Declined).await)
         }));
     }
 
-    fn read_assignment(&mut self, task: TaskId) {
+    fn read_assignment(&mut self, job: JobId) {
         let WorkerLoop { client, layout, options, .. } = self.worker;
-        let read = bulk::get(client, &layout.assignment(&options.id, &task));
-        self.await_assignment(task, read);
+        let read = bulk::get(client, &layout.assignment(&options.id, &job));
+        self.await_assignment(job, read);
     }
 
     fn await_assignment(
         &mut self,
-        task: TaskId,
+        job: JobId,
         read: impl Future<Output = Result<(Bytes, Stat), Error>> + Send + 'static,
     ) {
         self.queued += 1;
         let number = self.queued;
-        self.latest.insert(task.clone(), number);
-        let fetch = read.map(move |outcome| Fetched::Assignment { task, number, outcome });
+        self.latest.insert(job.clone(), number);
+        let fetch = read.map(move |outcome| Fetched::Assignment { job, number, outcome });
         self.fetches.push_back(Box::pin(fetch));
     }
 
-    fn on_assignment_read(&mut self, task: TaskId, number: u64, found: Option<(Bytes, Stat)>) {
+    fn on_assignment_read(&mut self, job: JobId, number: u64, found: Option<(Bytes, Stat)>) {
         self.answered = number;
         // The reply is obsolete if the assignment has since been deleted or is being read again.
-        if self.latest.get(&task) == Some(&number) {
-            self.latest.remove(&task);
+        if self.latest.get(&job) == Some(&number) {
+            self.latest.remove(&job);
             if let Some((data, stat)) = found {
-                self.add_assignment(task, &data, &stat);
+                self.add_assignment(job, &data, &stat);
             }
         }
     }
 
     /// Accepts an assignment, unless it belongs to a previous worker or this one cannot run it.
-    fn add_assignment(&mut self, task: TaskId, data: &Bytes, stat: &Stat) {
+    fn add_assignment(&mut self, job: JobId, data: &Bytes, stat: &Stat) {
         // The writer must learn of every unstarted assignment, even one that never reaches the
         // table. Otherwise, the record of a later start would cover it too.
         if stat.czxid <= self.registered {
-            return self.starts.inherit(task, stat.czxid);
+            return self.starts.inherit(job, stat.czxid);
         }
-        let is_recorded = self.worker.held_tasks.read(|table| table.is_recorded(&task, stat.czxid));
+        let is_recorded = self.worker.held_jobs.read(|table| table.is_recorded(&job, stat.czxid));
         if !is_recorded {
-            self.starts.insert(task.clone(), stat.czxid);
+            self.starts.insert(job.clone(), stat.czxid);
         }
 
-        let (head, payload) = match decode::<TaskHead>(data) {
+        let (head, payload) = match decode::<JobHead>(data) {
             Ok(record) => record,
-            Err(reason) => return self.dead_letter_unreadable(&task, data, stat, reason),
+            Err(reason) => return self.dead_letter_unreadable(&job, data, stat, reason),
         };
         let worker = self.worker;
-        let held_task =
-            HeldTask::new(&worker.layout, &worker.options.id, &task, (head, payload), stat);
+        let held_job =
+            HeldJob::new(&worker.layout, &worker.options.id, &job, (head, payload), stat);
         if !is_recorded {
-            job_log::received(&held_task);
+            job_log::received(&held_job);
         }
-        if !held_task.head.options.needs.function_is_in(&worker.options.abilities) {
-            return self.decline(held_task);
+        if !held_job.head.options.needs.task_is_in(&worker.options.abilities) {
+            return self.decline(held_job);
         }
-        self.hold(task, held_task);
+        self.hold(job, held_job);
     }
 
-    /// Adds a task to the table, and stops its handler if the assignment has a cancellation mark.
-    fn hold(&self, task: TaskId, held_task: HeldTask) {
+    /// Adds a job to the table, and stops its handler if the assignment has a cancellation mark.
+    fn hold(&self, job: JobId, held_job: HeldJob) {
         let worker = self.worker;
-        let cancel_reason = held_task.head.mark().map(|mark| mark.reason.clone());
+        let cancel_reason = held_job.head.mark().map(|mark| mark.reason.clone());
 
-        // Both steps share one lock, so that no handler can take a cancelled task between them.
-        let (replaced, cancelled) = worker.held_tasks.update(|table| {
-            let replaced = table.add(held_task, worker.client.clone());
-            (replaced, cancel_reason.as_ref().and_then(|_| table.cancel(&task)))
+        // Both steps share one lock, so that no handler can take a cancelled job between them.
+        let (replaced, cancelled) = worker.held_jobs.update(|table| {
+            let replaced = table.add(held_job, worker.client.clone());
+            (replaced, cancel_reason.as_ref().and_then(|_| table.cancel(&job)))
         });
 
         if let Some(token) = replaced {
-            let task = task.clone();
+            let job = job.clone();
             let cause = Cause::Vanished;
             let reason = "revoked and assigned again while the client was disconnected".to_owned();
-            worker.events.push(WorkerEvent::Revoked { task, token, cause, reason });
+            worker.events.push(WorkerEvent::Revoked { task: job, token, cause, reason });
         }
 
         // A marked assignment stays in place while its handler runs. `settle_interrupted` ends it
-        // afterwards, and must also be woken for a task that has never started.
+        // afterwards, and must also be woken for a job that has never started.
         let Some(reason) = cancel_reason else { return };
-        worker.held_tasks.interrupted.notify_one();
+        worker.held_jobs.interrupted.notify_one();
         if let Some(token) = cancelled {
             worker.events.push(WorkerEvent::Revoked {
-                task,
+                task: job,
                 token,
                 cause: Cause::Cancelled,
                 reason,

@@ -12,23 +12,23 @@ use crate::base::retry::{retry_on_disconnect, retry_until_room};
 use crate::tasks::operations::identity::is_generated;
 use crate::tasks::record::{WorkerHead, worker_head};
 use crate::tasks::worker::pause_marker;
-use crate::tasks::worker::table::TaskTable;
+use crate::tasks::worker::table::JobTable;
 
 impl WorkerLoop {
-    /// Publishes the worker's capacity whenever it changes, and returns the tasks that exceed it.
+    /// Publishes the worker's capacity whenever it changes, and returns the jobs that exceed it.
     ///
-    /// This method returns once the worker is draining and holds no tasks. If the master assigns
-    /// another task at that moment, `shut_down` puts the task back in the queue.
+    /// This method returns once the worker is draining and holds no jobs. If the master assigns
+    /// another job at that moment, `shut_down` puts the job back in the queue.
     pub(super) async fn publish_demand(&self, registration: &Registration) {
         let mut demand = self.demand.subscribe();
-        let mut usable = self.held_tasks.usable.subscribe();
+        let mut usable = self.held_jobs.usable.subscribe();
         loop {
             let current = *demand.borrow_and_update();
-            if !current.accepts_tasks() {
-                self.held_tasks.update(TaskTable::stop_prefetching);
+            if !current.accepts_jobs() {
+                self.held_jobs.update(JobTable::stop_prefetching);
             }
             let usable_now = *usable.borrow_and_update();
-            let capacity = if current.accepts_tasks() { usable_now } else { 0 };
+            let capacity = if current.accepts_jobs() { usable_now } else { 0 };
             let publish = || self.publish_capacity(registration, capacity);
             let publish = || retry_on_disconnect(&self.client, publish);
             let published = retry_until_room("publish the worker's capacity", publish).await;
@@ -37,12 +37,12 @@ impl WorkerLoop {
                 return std::future::pending().await;
             };
             self.published.send_replace(current);
-            // Publishing the capacity first keeps the master from assigning these tasks here again.
-            self.settlements.give_back(self.held_tasks.update(TaskTable::take_surplus));
+            // Publishing the capacity first keeps the master from assigning these jobs here again.
+            self.settlements.give_back(self.held_jobs.update(JobTable::take_surplus));
             let is_leaving = current.intake == Intake::Leaving;
             tokio::select! {
                 biased;
-                () = self.held_tasks.wait_until(TaskTable::is_empty), if is_leaving => return,
+                () = self.held_jobs.wait_until(JobTable::is_empty), if is_leaving => return,
                 Ok(()) = demand.changed() => {}
                 Ok(()) = usable.changed() => {}
                 _ = marker.next() => {}
@@ -87,18 +87,18 @@ impl WorkerLoop {
 
     pub(super) fn head(&self, capacity: u32) -> WorkerHead {
         let mut head = self.options.head(capacity);
-        self.held_tasks.read(|table| head.abilities.extend(table.provisions().listed().cloned()));
+        self.held_jobs.read(|table| head.abilities.extend(table.provisions().listed().cloned()));
         WorkerHead {
-            prefetch: self.held_tasks.read(TaskTable::prefetch_depth),
-            lingering_keys: self.held_tasks.lingering_keys(),
-            lingering_tasks: if is_planted(&self.client, Failpoint::HideCancelledHandlers) {
+            prefetch: self.held_jobs.read(JobTable::prefetch_depth),
+            lingering_keys: self.held_jobs.lingering_keys(),
+            lingering_jobs: if is_planted(&self.client, Failpoint::HideCancelledHandlers) {
                 Vec::new()
             } else {
-                self.held_tasks.lingering_tasks()
+                self.held_jobs.lingering_jobs()
             },
-            handles_marks: self.held_tasks.outlasts_outages.load(Ordering::Relaxed),
-            isolates: self.held_tasks.isolates.load(Ordering::Relaxed),
-            exclusive_slots: self.held_tasks.exclusive.borrow().clone(),
+            handles_marks: self.held_jobs.outlasts_outages.load(Ordering::Relaxed),
+            isolates: self.held_jobs.isolates.load(Ordering::Relaxed),
+            exclusive_slots: self.held_jobs.exclusive.borrow().clone(),
             ..head
         }
     }

@@ -1,8 +1,8 @@
-//! Carries a worker's tasks through an outage. See `HostHandle::outlast_outages`.
+//! Carries a worker's jobs through an outage. See `HostHandle::outlast_outages`.
 //!
 //! A worker that hears nothing cannot tell whether the servers are down or have expired its
 //! session. It therefore stops every handler that another attempt could overlap, but keeps the
-//! assignments. If the session has survived, the worker returns those tasks without using an
+//! assignments. If the session has survived, the worker returns those jobs without using an
 //! attempt. Otherwise, a master has reclaimed them.
 
 use std::convert::Infallible;
@@ -17,15 +17,15 @@ use super::WorkerLoop;
 use crate::base::guard::{is_alive, wait_for_session_lapse};
 use crate::base::session::has_ended;
 use crate::tasks::operations::settlement::{AttemptFailure, Settlement};
-use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, TaskHead};
-use crate::tasks::worker::table::{StoppedTask, TaskTable};
+use crate::tasks::record::{Cause, DEFAULT_MAX_ATTEMPTS, JobHead};
+use crate::tasks::worker::table::{JobTable, StoppedJob};
 
 /// How often a worker checks whether an outage has ended. A late response changes no session state,
 /// so there is no event to wait for.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Returns the settlement of a task whose handler an outage stops, or `None` if it continues.
-fn outage_settlement(head: &TaskHead) -> Option<Settlement> {
+/// Returns the settlement of a job whose handler an outage stops, or `None` if it continues.
+fn outage_settlement(head: &JobHead) -> Option<Settlement> {
     if head.may_run_through_outage() {
         return None;
     }
@@ -43,14 +43,14 @@ impl WorkerLoop {
     pub(super) async fn wait_for_session_loss(&self) -> String {
         loop {
             let reason = wait_for_session_lapse(&self.client).await;
-            let outlasts = self.held_tasks.outlasts_outages.load(Ordering::Relaxed);
+            let outlasts = self.held_jobs.outlasts_outages.load(Ordering::Relaxed);
             if !outlasts || has_ended(self.client.state()) {
                 return reason;
             }
             if self.is_leaving() {
-                self.held_tasks.require_confirmation();
+                self.held_jobs.require_confirmation();
             }
-            let handlers = self.held_tasks.interrupt(&self.events, &reason, outage_settlement);
+            let handlers = self.held_jobs.interrupt(&self.events, &reason, outage_settlement);
             tracing::warn!(
                 worker = self.options.id,
                 handlers,
@@ -62,28 +62,28 @@ impl WorkerLoop {
         }
     }
 
-    /// Settles each interrupted task in the background, as soon as its handler has returned.
+    /// Settles each interrupted job in the background, as soon as its handler has returned.
     pub(super) async fn settle_interrupted(&self) -> Infallible {
         loop {
-            // Following every change of the table would slow down each task.
-            while !self.held_tasks.read(TaskTable::has_interrupted) {
-                self.held_tasks.interrupted.notified().await;
+            // Following every change of the table would slow down each job.
+            while !self.held_jobs.read(JobTable::has_interrupted) {
+                self.held_jobs.interrupted.notified().await;
             }
-            let stopped = self.held_tasks.wait_for(|table| {
+            let stopped = self.held_jobs.wait_for(|table| {
                 let stopped = table.take_interrupted();
                 if stopped.is_some() || !table.has_interrupted() { Some(stopped) } else { None }
             });
-            let Some(StoppedTask { held_task, client, settlement }) = stopped.await else {
+            let Some(StoppedJob { held_job, client, settlement }) = stopped.await else {
                 continue;
             };
-            let held_tasks = Arc::clone(&self.held_tasks);
+            let held_jobs = Arc::clone(&self.held_jobs);
             tokio::spawn(async move {
-                // No master withdraws a started task from a live worker, so we must not give up.
-                let settled = held_task.settle_persistently(&client, &settlement, pending());
+                // No master withdraws a started job from a live worker, so we must not give up.
+                let settled = held_job.settle_persistently(&client, &settlement, pending());
                 if let Err(error) = settled.await {
-                    tracing::debug!(%error, task = %held_task.task, "cannot return a stopped task");
+                    tracing::debug!(%error, task = %held_job.job, "cannot return a stopped task");
                 }
-                held_tasks.update(|table| table.finish_settlement(&held_task, false));
+                held_jobs.update(|table| table.finish_settlement(&held_job, false));
             });
         }
     }

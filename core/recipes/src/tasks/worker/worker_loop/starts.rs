@@ -15,10 +15,10 @@ use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::encode;
 use crate::base::session::{ErrorClass, classify};
 use crate::tasks::operations::settlement::is_conflict_at;
-use crate::tasks::record::TaskId;
+use crate::tasks::record::JobId;
 use crate::tasks::record::starts::StartRecord;
 use crate::tasks::worker::slots::AssignmentKey;
-use crate::tasks::worker::table::TaskTable;
+use crate::tasks::worker::table::JobTable;
 
 /// The delay before a write is repeated that the server rejected, for example because of a quota.
 const REJECTION_DELAY: Duration = Duration::from_secs(1);
@@ -27,15 +27,15 @@ const REJECTION_DELAY: Duration = Duration::from_secs(1);
 pub(super) enum StartOutcome {
     /// The record covers these assignments, which are sorted.
     Recorded(Vec<AssignmentKey>),
-    /// Nothing was written, because this task's assignment was deleted or modified.
-    Changed(TaskId),
+    /// Nothing was written, because this job's assignment was deleted or modified.
+    Changed(JobId),
     /// Nothing was written, and the next write must expect this version of the record.
     Retry(i32),
 }
 
 /// Records starts during one connection.
 ///
-/// A write is idempotent. If its reply is lost, the tasks are still starting, and the writer of the
+/// A write is idempotent. If its reply is lost, the jobs are still starting, and the writer of the
 /// next connection repeats it. Every write checks the record's version, so a late write from an
 /// earlier connection cannot replace a newer one.
 pub(super) struct StartWriter {
@@ -46,7 +46,7 @@ pub(super) struct StartWriter {
     end: StartRecord,
     version: i32,
     /// The czxid of every assignment that exists and that the record does not cover.
-    unstarted: FxHashMap<TaskId, i64>,
+    unstarted: FxHashMap<JobId, i64>,
 }
 
 impl StartWriter {
@@ -60,33 +60,33 @@ impl StartWriter {
     }
 
     /// Records an assignment that belongs to a previous worker with the same ID.
-    pub(super) fn inherit(&mut self, task: TaskId, czxid: i64) {
-        if !self.inherited.covers(&task, czxid) {
-            self.insert(task, czxid);
+    pub(super) fn inherit(&mut self, job: JobId, czxid: i64) {
+        if !self.inherited.covers(&job, czxid) {
+            self.insert(job, czxid);
         }
     }
 
     /// Records an assignment that has not been started.
-    pub(super) fn insert(&mut self, task: TaskId, czxid: i64) {
-        self.unstarted.insert(task, czxid);
+    pub(super) fn insert(&mut self, job: JobId, czxid: i64) {
+        self.unstarted.insert(job, czxid);
     }
 
-    pub(super) fn remove(&mut self, task: &TaskId) {
-        self.unstarted.remove(task);
+    pub(super) fn remove(&mut self, job: &JobId) {
+        self.unstarted.remove(job);
     }
 
-    /// Sends one write for the tasks that wait for it and for the handlers that have been called
+    /// Sends one write for the jobs that wait for it and for the handlers that have been called
     /// without it. Returns `None` if no write is due. The outcome must be passed to `finish` before
     /// the next write.
     pub(super) fn write(
         &self,
         worker: &WorkerLoop,
     ) -> Option<BoxFuture<'static, Result<StartOutcome, Error>>> {
-        let WorkerLoop { client, held_tasks, layout, options, .. } = worker;
+        let WorkerLoop { client, held_jobs, layout, options, .. } = worker;
 
-        // A task that waits for the record may only run if its assignment is unchanged, so the
+        // A job that waits for the record may only run if its assignment is unchanged, so the
         // multi checks it. A handler that has already been called needs no check.
-        let ((checked, mut ops), mut keys) = held_tasks.read(|table| {
+        let ((checked, mut ops), mut keys) = held_jobs.read(|table| {
             if !table.needs_start_record() {
                 return None;
             }
@@ -117,14 +117,14 @@ impl StartWriter {
     /// not started as exceptions.
     fn record_with(&self, started: &[AssignmentKey]) -> StartRecord {
         let mut end = self.end.clone();
-        if let Some((czxid, task)) = started.last() {
-            end.extend_to(task, *czxid);
+        if let Some((czxid, job)) = started.last() {
+            end.extend_to(job, *czxid);
         }
         // Read by 0.1.10, which ignores `last`: the exceptions include the rest of the last multi.
-        let skipped = self.unstarted.iter().filter(|&(task, czxid)| {
-            *czxid <= end.through_czxid && started.binary_search(&(*czxid, task.clone())).is_err()
+        let skipped = self.unstarted.iter().filter(|&(job, czxid)| {
+            *czxid <= end.through_czxid && started.binary_search(&(*czxid, job.clone())).is_err()
         });
-        let except = skipped.map(|(task, _)| task.to_string()).collect();
+        let except = skipped.map(|(job, _)| job.to_string()).collect();
         StartRecord { except, ..end }
     }
 
@@ -132,12 +132,12 @@ impl StartWriter {
         match outcome {
             StartOutcome::Recorded(keys) => {
                 self.version = self.version.wrapping_add(1);
-                if let Some((czxid, task)) = keys.last() {
-                    self.end.extend_to(task, *czxid);
+                if let Some((czxid, job)) = keys.last() {
+                    self.end.extend_to(job, *czxid);
                 }
-                for (czxid, task) in keys {
-                    if self.unstarted.get(task) == Some(czxid) {
-                        self.unstarted.remove(task);
+                for (czxid, job) in keys {
+                    if self.unstarted.get(job) == Some(czxid) {
+                        self.unstarted.remove(job);
                     }
                 }
             }
@@ -147,10 +147,10 @@ impl StartWriter {
     }
 }
 
-/// Returns as many of the tasks that wait for the record as fit into one write, and their checks.
-fn check_starting(client: &Client, table: &TaskTable) -> (Vec<AssignmentKey>, Vec<MultiOp>) {
+/// Returns as many of the jobs that wait for the record as fit into one write, and their checks.
+fn check_starting(client: &Client, table: &JobTable) -> (Vec<AssignmentKey>, Vec<MultiOp>) {
     let mut bytes = 0;
-    let checks = table.starting().map(|held| ((held.czxid, held.task.clone()), held.check_op()));
+    let checks = table.starting().map(|held| ((held.czxid, held.job.clone()), held.check_op()));
     let fitting = checks.take_while(|(_, check)| {
         bytes += client.multi_op_size(check);
         bytes <= batch_limit(client)
@@ -169,8 +169,8 @@ async fn recover(
         return Err(error);
     }
     let conflict = error.op_index().filter(|at| is_conflict_at(&error, *at));
-    if let Some((_, task)) = conflict.and_then(|at| keys.get(at)) {
-        return Ok(StartOutcome::Changed(task.clone()));
+    if let Some((_, job)) = conflict.and_then(|at| keys.get(at)) {
+        return Ok(StartOutcome::Changed(job.clone()));
     }
     if !error.is(BadVersion) {
         tracing::warn!(%error, "cannot record the start of a task; retrying");
@@ -185,8 +185,8 @@ mod tests {
 
     const CZXID: i64 = 7;
 
-    fn id(number: u64) -> TaskId {
-        TaskId::from_sequence(number)
+    fn id(number: u64) -> JobId {
+        JobId::from_sequence(number)
     }
 
     /// Returns a writer that has seen the first `arrived` assignments of one multi.
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn reader_that_ignores_last_sees_which_arrived_tasks_have_started() {
+    fn reader_that_ignores_last_sees_which_arrived_jobs_have_started() {
         let record = writer_with(StartRecord::default(), 4).record_with(&[(CZXID, id(1))]);
         assert_eq!(covered(&StartRecord { last: None, ..record }), [1]);
     }

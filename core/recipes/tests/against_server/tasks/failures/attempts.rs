@@ -7,7 +7,7 @@ use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
 use pinfold_client::{Acl, Client, CreateMode};
 use pinfold_recipes::{
-    Assignment, Cause, Failure, MasterEvent, TaskId, TaskOptions, TaskQueue, TaskState, Worker,
+    Assignment, Cause, Failure, JobId, MasterEvent, Place, TaskOptions, TaskQueue, Worker,
     WorkerEvent,
 };
 
@@ -20,12 +20,12 @@ fn attempts(max_attempts: u32) -> TaskOptions {
     TaskOptions::new().max_attempts(max_attempts).initial_backoff(Duration::ZERO)
 }
 
-async fn submit(queue: &TaskQueue, count: usize, max_attempts: u32) -> Vec<TaskId> {
-    let mut tasks = Vec::new();
+async fn submit(queue: &TaskQueue, count: usize, max_attempts: u32) -> Vec<JobId> {
+    let mut jobs = Vec::new();
     for _ in 0..count {
-        tasks.push(queue.submit_with(Bytes::new(), attempts(max_attempts)).await.expect("submit"));
+        jobs.push(queue.submit_with(Bytes::new(), attempts(max_attempts)).await.expect("submit"));
     }
-    tasks
+    jobs
 }
 
 async fn next_offer(worker: &Worker) -> Assignment {
@@ -56,7 +56,7 @@ async fn wait_for_capacity(client: &Client, root: &str, worker: &str, capacity: 
     }
 }
 
-/// Registers a worker that does nothing, and waits until it has been assigned a task.
+/// Registers a worker that does nothing, and waits until it has been assigned a job.
 async fn register_frozen_worker(client: &Client, root: &str, registration: &'static str) {
     let parent = format!("{root}/assign/frozen");
     let acl = Acl::open_unsafe();
@@ -68,7 +68,7 @@ async fn register_frozen_worker(client: &Client, root: &str, registration: &'sta
 /// The worker starts its offers out of order. Its successor writes the same start record before a
 /// master has reclaimed them.
 #[tokio::test]
-async fn only_started_tasks_of_a_vanished_worker_use_an_attempt() {
+async fn only_started_jobs_of_a_vanished_worker_use_an_attempt() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;
@@ -76,7 +76,7 @@ async fn only_started_tasks_of_a_vanished_worker_use_an_attempt() {
     let master = start_master(&client, &root, "m").await;
     let session = fixture.client().await;
     let crashed = start_worker(&session, &root, "w", 3).await;
-    let tasks = submit(&queue, 3, 1).await;
+    let jobs = submit(&queue, 3, 1).await;
     let offers = next_offers(&crashed, 3).await;
     crashed.host().begin(&offers[1]).await.expect("start a task");
     master.stop().await.expect("stop");
@@ -94,9 +94,9 @@ async fn only_started_tasks_of_a_vanished_worker_use_an_attempt() {
     let _master = start_master(&client, &root, "m").await;
     for _ in 0..2 {
         let again = next_assignment(&worker).await;
-        assert!(again.task != tasks[1] && again.attempt == 1, "{again:?}");
+        assert!(again.task != jobs[1] && again.attempt == 1, "{again:?}");
     }
-    let reason = queue.result(&tasks[1]).await.expect("get the dead letter").result;
+    let reason = queue.result(&jobs[1]).await.expect("get the dead letter").result;
     assert_eq!(reason, Err("worker w vanished during attempt 1".to_owned()));
 }
 
@@ -107,8 +107,8 @@ async fn offers_that_are_never_started_go_to_another_worker() {
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
-    let mut tasks = submit(&queue, 3, 1).await;
-    // One worker is dead, one never answers its offer, and one never asks for a task.
+    let mut jobs = submit(&queue, 3, 1).await;
+    // One worker is dead, one never answers its offer, and one never asks for a job.
     register_frozen_worker(&client, &root, "{\"capacity\":1}\n").await;
     let hung = start_worker(&client, &root, "hung", 1).await;
     let ignored = next_offer(&hung).await;
@@ -117,17 +117,17 @@ async fn offers_that_are_never_started_go_to_another_worker() {
 
     let healthy = start_worker(&client, &root, "healthy", 1).await;
     for _ in 0..3 {
-        let task = next_assignment(&healthy).await;
-        assert_eq!(task.attempt, 1);
-        tasks.retain(|other| *other != task.task);
-        healthy.complete(&task, Bytes::new()).await.expect("commit the result");
+        let job = next_assignment(&healthy).await;
+        assert_eq!(job.attempt, 1);
+        jobs.retain(|other| *other != job.task);
+        healthy.complete(&job, Bytes::new()).await.expect("commit the result");
     }
-    assert_eq!(tasks, []);
+    assert_eq!(jobs, []);
     healthy.stop().await.expect("stop");
     for worker in ["frozen", "hung", "deaf"] {
         wait_for_capacity(&client, &root, worker, 0).await;
     }
-    // The workers receive tasks again as soon as they respond.
+    // The workers receive jobs again as soon as they respond.
     assert_eq!(hung.host().begin(&ignored).await.expect_err("withdrawn").name(), "CLAIM_LOST");
     submit(&queue, 2, 1).await;
     tokio::join!(next_offer(&hung), next_assignment(&deaf));
@@ -213,7 +213,7 @@ async fn start_survives_a_lost_reply() {
     let _master = start_master(&client, &root, "m").await;
     let session = connect(proxy.address()).await;
     let worker = start_worker(&session, &root, "w", 2).await;
-    let task = submit(&queue, 1, 1).await.remove(0);
+    let job = submit(&queue, 1, 1).await.remove(0);
     let offer = next_offer(&worker).await;
     proxy.cut_after(MULTI);
     worker.host().begin(&offer).await.expect("start the task");
@@ -221,7 +221,7 @@ async fn start_survives_a_lost_reply() {
     worker.host().begin(&offer).await.expect_err("a task should start only once");
     assert_eq!(worker.host().next_offer().now_or_never(), None);
     session.close().await.expect("close");
-    assert!(queue.result(&task).await.expect("get the dead letter").result.is_err());
+    assert!(queue.result(&job).await.expect("get the dead letter").result.is_err());
 }
 
 #[tokio::test]
@@ -232,7 +232,7 @@ async fn revoked_handler_keeps_its_slot_until_it_returns() {
     let queue = TaskQueue::new(client.clone(), &root);
     let _master = start_master(&client, &root, "m").await;
     let worker = start_worker(&client, &root, "w", 1).await;
-    let tasks = submit(&queue, 2, 1).await;
+    let jobs = submit(&queue, 2, 1).await;
     let running = next_offer(&worker).await;
     worker.host().begin(&running).await.expect("start the task");
     assert!(queue.cancel(&running.task, "not needed").await.expect("cancel"));
@@ -241,8 +241,8 @@ async fn revoked_handler_keeps_its_slot_until_it_returns() {
     let blocked = async {
         wait_for_capacity(&client, &root, "w", 0).await;
         let place =
-            async || queue.status(&tasks[1]).await.expect("query").map(|status| status.state);
-        while place().await != Some(TaskState::Waiting) {}
+            async || queue.status(&jobs[1]).await.expect("query").map(|status| status.state);
+        while place().await != Some(Place::Waiting) {}
     };
     tokio::select! {
         event = worker.host().next_offer() => panic!("{event:?}"),
@@ -255,7 +255,7 @@ async fn revoked_handler_keeps_its_slot_until_it_returns() {
     wait_for_capacity(&client, &root, "w", 0).await;
     worker.host().free_slot(&running);
     let next = next_offer(&worker).await;
-    assert_eq!((&next.task, next.attempt), (&tasks[1], 1));
+    assert_eq!((&next.task, next.attempt), (&jobs[1], 1));
 }
 
 #[tokio::test]
@@ -293,7 +293,7 @@ async fn survivors_of_a_crash_run_together_until_their_last_attempt() {
     submit(&queue, 8, 3).await;
     for attempt in 1..=2 {
         let crashed = start_worker(&client, &root, &format!("crashed-{attempt}"), 8).await;
-        // No task ends in this loop, so all eight run at once.
+        // No job ends in this loop, so all eight run at once.
         for _ in 0..8 {
             assert_eq!(next_assignment(&crashed).await.attempt, attempt);
         }
@@ -334,14 +334,14 @@ async fn progress_is_coalesced() {
     let root = fixture.root("queue");
     let client = fixture.client().await;
     let queue = TaskQueue::new(client.clone(), &root);
-    let task = submit(&queue, 1, 1).await.remove(0);
+    let job = submit(&queue, 1, 1).await.remove(0);
     let claim = queue.claim("w").await.expect("claim a task");
     for row in 1..=10_000 {
         claim.progress(row.to_string().as_bytes()).await.expect("report progress");
     }
-    let mut reports = queue.progress(&task);
+    let mut reports = queue.progress(&job);
     while reports.next().await.expect("receive a report").expect("read").data != "10000" {}
-    let (_, stat) = client.get(&format!("{root}/progress/{task}")).await.expect("read the report");
+    let (_, stat) = client.get(&format!("{root}/progress/{job}")).await.expect("read the report");
     assert!(stat.version < 1_000, "{} writes", stat.version);
     claim.complete(Bytes::new()).await.expect("commit the result");
 }
@@ -364,7 +364,7 @@ async fn suspects_are_claimed_one_at_a_time() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let tasks = submit(&queue, 2, 2).await;
+    let jobs = submit(&queue, 2, 2).await;
     let claims = try_join_all([queue.claim("w"), queue.claim("w")]).await.expect("claim");
     try_join_all(claims.into_iter().map(|claim| claim.abandon())).await.expect("abandon");
     let first = queue.claim("w").await.expect("claim a task");
@@ -373,10 +373,10 @@ async fn suspects_are_claimed_one_at_a_time() {
     // Another process can claim the other suspect, which shows that it was left in the queue.
     let elsewhere = TaskQueue::new(fixture.client().await, &root);
     let other = elsewhere.claim("v").await.expect("claim a task");
-    assert!(tasks.contains(&other.task) && other.attempt == 2, "{other:?}");
+    assert!(jobs.contains(&other.job) && other.attempt == 2, "{other:?}");
     other.release().await.expect("release the task");
     first.complete(Bytes::new()).await.expect("commit the result");
-    assert_eq!(second.await.expect("claim a task").task, other.task);
+    assert_eq!(second.await.expect("claim a task").job, other.job);
 }
 
 #[tokio::test]

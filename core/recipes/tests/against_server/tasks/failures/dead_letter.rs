@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::Client;
-use pinfold_recipes::{Cause, Failure, Master, MasterOptions, TaskId, TaskOptions, TaskQueue};
+use pinfold_recipes::{Cause, Failure, JobId, Master, MasterOptions, TaskOptions, TaskQueue};
 
 use crate::fixture::{Fixture, MULTI, children, connect, wait_until_elected};
 
@@ -21,20 +21,20 @@ fn custom_options() -> TaskOptions {
         .heartbeat(Duration::from_secs(60))
 }
 
-/// Submits a task and fails it permanently.
-async fn dead(queue: &TaskQueue, payload: &'static str, options: TaskOptions) -> TaskId {
-    let task = queue.submit_with(body(payload), options).await.expect("submit");
+/// Submits a job and fails it permanently.
+async fn dead(queue: &TaskQueue, payload: &'static str, options: TaskOptions) -> JobId {
+    let job = queue.submit_with(body(payload), options).await.expect("submit");
     let claim = queue.claim("w").await.expect("claim a task");
-    assert_eq!(claim.task, task);
+    assert_eq!(claim.job, job);
     claim.fail(Failure::fatal(format!("{payload} failed"))).await.expect("fail the task");
-    task
+    job
 }
 
-async fn done(queue: &TaskQueue, options: TaskOptions) -> TaskId {
-    let task = queue.submit_with(body("p"), options).await.expect("submit");
+async fn done(queue: &TaskQueue, options: TaskOptions) -> JobId {
+    let job = queue.submit_with(body("p"), options).await.expect("submit");
     let claim = queue.claim("w").await.expect("claim a task");
     claim.complete(Bytes::new()).await.expect("commit the result");
-    task
+    job
 }
 
 #[tokio::test]
@@ -49,8 +49,8 @@ async fn dead_letters_include_details_and_are_paginated() {
     let third = queue.submit_with(body("three"), TaskOptions::new()).await.expect("submit");
     queue.cancel(&third, "no more").await.expect("cancel");
     let letters = queue.dead_letters(None, 10).await.expect("list dead letters");
-    let tasks: Vec<&TaskId> = letters.iter().map(|letter| &letter.task).collect();
-    assert_eq!(tasks, [&first, &second, &third]);
+    let jobs: Vec<&JobId> = letters.iter().map(|letter| &letter.job).collect();
+    assert_eq!(jobs, [&first, &second, &third]);
     let letter = &letters[0];
     assert_eq!((letter.attempt, letter.worker.as_str()), (1, "w"));
     assert_eq!((letter.cause, letter.reason.as_str()), (Cause::Failed, "one failed"));
@@ -74,47 +74,47 @@ async fn dead_letters_include_details_and_are_paginated() {
 }
 
 #[tokio::test]
-async fn replay_creates_a_task_with_the_same_options_and_key() {
+async fn replay_creates_a_job_with_the_same_options_and_key() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let task = dead(&queue, "one", custom_options()).await;
-    let again = queue.replay(&task).await.expect("replay");
-    assert!(again > task);
-    assert_eq!(queue.dead_letter(&task).await.expect("send the query"), None);
+    let job = dead(&queue, "one", custom_options()).await;
+    let again = queue.replay(&job).await.expect("replay");
+    assert!(again > job);
+    assert_eq!(queue.dead_letter(&job).await.expect("send the query"), None);
     let same = queue.submit_with(Bytes::new(), custom_options()).await.expect("resubmit");
     assert_eq!(same, again);
     let claim = queue.claim("w").await.expect("claim a task");
-    assert_eq!((&claim.task, claim.attempt, &claim.payload), (&again, 1, &body("one")));
+    assert_eq!((&claim.job, claim.attempt, &claim.payload), (&again, 1, &body("one")));
     claim.fail(Failure::fatal("once more")).await.expect("fail the task");
     let letter =
         queue.dead_letter(&again).await.expect("send the query").expect("find the dead letter");
     assert_eq!(letter.options, custom_options());
-    let error = queue.replay(&task).await.expect_err("no dead letter");
+    let error = queue.replay(&job).await.expect_err("no dead letter");
     assert_eq!(error.name(), "NO_NODE");
-    assert!(error.message().contains(task.as_str()), "{error}");
-    assert_eq!(error.path(), Some(format!("{root}/dead/{task}").as_str()));
+    assert!(error.message().contains(job.as_str()), "{error}");
+    assert_eq!(error.path(), Some(format!("{root}/dead/{job}").as_str()));
 }
 
 #[tokio::test]
-async fn replay_creates_one_task_despite_lost_replies_and_races() {
+async fn replay_creates_one_job_despite_lost_replies_and_races() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let direct = TaskQueue::new(fixture.client().await, &root);
     let proxy = fixture.proxy();
     let queue = TaskQueue::new(connect(proxy.address()).await, &root);
     for options in [custom_options(), TaskOptions::new()] {
-        let task = dead(&direct, "p", options).await;
+        let job = dead(&direct, "p", options).await;
         proxy.cut_after(MULTI);
-        let again = queue.replay(&task).await.expect("replay");
+        let again = queue.replay(&job).await.expect("replay");
         assert!(proxy.was_cut());
         assert_eq!(direct.counts().await.expect("get the counts").waiting, 1);
         assert!(direct.cancel(&again, "gone").await.expect("cancel"));
         // Both concurrent replays may read the dead letter before it is deleted.
         let (one, two) = tokio::join!(direct.replay(&again), queue.replay(&again));
-        let replayed: Vec<TaskId> = [one, two].into_iter().flatten().collect();
+        let replayed: Vec<JobId> = [one, two].into_iter().flatten().collect();
         assert!(
-            !replayed.is_empty() && replayed.iter().all(|task| *task == replayed[0]),
+            !replayed.is_empty() && replayed.iter().all(|job| *job == replayed[0]),
             "{replayed:?}"
         );
         assert_eq!(direct.counts().await.expect("get the counts").waiting, 1);
@@ -127,17 +127,17 @@ async fn replay_creates_one_task_despite_lost_replies_and_races() {
 async fn dead_letters_are_replayed_by_cause_and_in_order() {
     let fixture = Fixture::start();
     let queue = TaskQueue::new(fixture.client().await, &fixture.root("queue"));
-    // The replay of a task with a key takes one more read, which must not change the order.
+    // The replay of a job with a key takes one more read, which must not change the order.
     let keyed = dead(&queue, "first", custom_options()).await;
     let cancelled = queue.submit_with(body("unwanted"), TaskOptions::new()).await.expect("submit");
     queue.cancel(&cancelled, "").await.expect("cancel");
     let plain = dead(&queue, "second", TaskOptions::new()).await;
     let causes = ["failed", "deadline"].map(|name| name.parse::<Cause>().expect("a known cause"));
-    assert_eq!(queue.dead_tasks(&causes).await.expect("list"), [keyed, plain.clone()]);
+    assert_eq!(queue.dead_jobs(&causes).await.expect("list"), [keyed, plain.clone()]);
     let replayed = queue.replay_dead(&causes).await.expect("replay");
     assert!(replayed.len() == 2 && replayed.is_sorted(), "{replayed:?}");
     let claim = queue.claim("w").await.expect("claim a task");
-    assert_eq!((&claim.task, &claim.payload), (&replayed[0], &body("first")));
+    assert_eq!((&claim.job, &claim.payload), (&replayed[0], &body("first")));
     let forgotten = queue.forget_many(&[plain, cancelled]).await;
     assert_eq!(forgotten, [Ok(false), Ok(true)]);
     let error = "canceled".parse::<Cause>().expect_err("a misspelled cause");
@@ -145,7 +145,7 @@ async fn dead_letters_are_replayed_by_cause_and_in_order() {
 }
 
 #[tokio::test]
-async fn forgetting_a_task_frees_its_key() {
+async fn forgetting_a_job_frees_its_key() {
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let client = fixture.client().await;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use pinfold_client::{Acl, Client, CreateMode};
-use pinfold_recipes::{Master, TaskId, TaskOptions, TaskQueue, Worker, WorkerEvent};
+use pinfold_recipes::{JobId, Master, TaskOptions, TaskQueue, Worker, WorkerEvent};
 use pinfold_testkit::relay::Relay;
 
 use crate::fixture::{
@@ -33,15 +33,15 @@ impl Scene {
         Scene { fixture, root, client, queue, relay, _master }
     }
 
-    /// Submits a task, and waits until `worker` has been assigned it.
-    async fn assign(&self, worker: &str, options: TaskOptions) -> TaskId {
-        let task = self.queue.submit_with(Bytes::new(), options).await.expect("submit");
-        let path = format!("{}/assign/{worker}/{task}", self.root);
+    /// Submits a job, and waits until `worker` has been assigned it.
+    async fn assign(&self, worker: &str, options: TaskOptions) -> JobId {
+        let job = self.queue.submit_with(Bytes::new(), options).await.expect("submit");
+        let path = format!("{}/assign/{worker}/{job}", self.root);
         let (stat, mut watch) = self.client.exists_watch(&path).await.expect("watch");
         if stat.is_none() {
             watch.next().await;
         }
-        task
+        job
     }
 
     async fn successor(&self) -> Worker {
@@ -54,8 +54,8 @@ async fn unrecorded_run_uses_no_attempt_but_the_next_one_does() {
     let scene = Scene::start().await;
     let session = connect_with_short_session(scene.relay.address()).await;
     let first = start_worker(&session, &scene.root, "first", 1).await;
-    let task = scene.assign("first", TaskOptions::new()).await;
-    assert_eq!(next_assignment(&first).await.task, task);
+    let job = scene.assign("first", TaskOptions::new()).await;
+    assert_eq!(next_assignment(&first).await.task, job);
     // The worker runs on this thread, so it cannot have written the start record yet.
     scene.relay.silence();
 
@@ -68,7 +68,7 @@ async fn unrecorded_run_uses_no_attempt_but_the_next_one_does() {
 }
 
 #[tokio::test]
-async fn only_attempt_and_debounced_task_wait_for_their_start_record() {
+async fn only_attempt_and_debounced_job_wait_for_their_start_record() {
     let scene = Scene::start().await;
     for (id, options) in [
         ("a", TaskOptions::new().max_attempts(1)),
@@ -76,12 +76,12 @@ async fn only_attempt_and_debounced_task_wait_for_their_start_record() {
     ] {
         let worker = start_worker(&scene.client, &scene.root, id, 1).await;
         scene.assign(id, options).await;
-        let task = next_assignment(&worker).await;
+        let job = next_assignment(&worker).await;
         let (record, _) =
             scene.client.get(&format!("{}/assign/{id}", scene.root)).await.expect("read");
-        assert!(String::from_utf8_lossy(&record).contains(&task.token.to_string()));
+        assert!(String::from_utf8_lossy(&record).contains(&job.token.to_string()));
         worker.stop().await.expect("stop");
-        scene.queue.cancel(&task.task, "").await.expect("cancel");
+        scene.queue.cancel(&job.task, "").await.expect("cancel");
     }
 }
 
@@ -89,24 +89,24 @@ async fn only_attempt_and_debounced_task_wait_for_their_start_record() {
 async fn worker_whose_write_is_unanswered_runs_nothing_more() {
     let scene = Scene::start().await;
     let worker = start_worker(&connect(scene.relay.address()).await, &scene.root, "w", 3).await;
-    let mut tasks = Vec::new();
+    let mut jobs = Vec::new();
     for _ in 0..3 {
-        tasks.push(scene.assign("w", TaskOptions::new()).await);
+        jobs.push(scene.assign("w", TaskOptions::new()).await);
     }
-    assert_eq!(next_assignment(&worker).await.task, tasks[0]);
+    assert_eq!(next_assignment(&worker).await.task, jobs[0]);
     scene.relay.lose_requests();
-    let commit = worker.complete(&tasks[0], Bytes::new());
+    let commit = worker.complete(&jobs[0], Bytes::new());
     // No event marks the end of the 100 ms for which a worker may wait for a reply.
     let wait = tokio::time::timeout(Duration::from_millis(200), commit).await;
     assert!(wait.is_err() && worker.next().now_or_never().is_none());
 
     scene.relay.open();
     scene.relay.cut();
-    assert_eq!(next_assignment(&worker).await.task, tasks[1]);
+    assert_eq!(next_assignment(&worker).await.task, jobs[1]);
 }
 
 #[tokio::test]
-async fn task_that_waits_in_one_process_leaves_the_slot_of_another_free() {
+async fn job_that_waits_in_one_process_leaves_the_slot_of_another_free() {
     let fixture = Fixture::start();
     let root = fixture.root("app");
     let client = fixture.client().await;

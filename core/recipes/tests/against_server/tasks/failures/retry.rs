@@ -46,12 +46,12 @@ async fn stream_reports_a_retry_that_succeeded_while_it_was_disconnected() {
     let root = fixture.root("stream");
     let relay = fixture.proxy();
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let task = queue.submit_with("".into(), TaskOptions::new()).await.unwrap();
-    queue.cancel(&task, "").await.unwrap();
+    let job = queue.submit_with("".into(), TaskOptions::new()).await.unwrap();
+    queue.cancel(&job, "").await.unwrap();
     let mut results = TaskQueue::new(connect(relay.address()).await, &root).results();
     assert!(results.next().await.unwrap().unwrap().result.is_err());
     relay.close();
-    queue.retry(&task).await.unwrap();
+    queue.retry(&job).await.unwrap();
     queue.claim("w").await.unwrap().complete("done".into()).await.unwrap();
     relay.open();
     assert_eq!(results.next().await.unwrap().unwrap().result, Ok("done".into()));

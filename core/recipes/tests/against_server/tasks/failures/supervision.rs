@@ -19,16 +19,16 @@ async fn suspect_stays_one_on_another_worker() {
     let second = start_worker(&client, &root, "second", 0).await;
     let queue = TaskQueue::new(client.clone(), &root);
     queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
-    let task = next_assignment(&first).await;
-    assert!(!first.host().terms(&task).expect("held").is_suspect);
+    let job = next_assignment(&first).await;
+    assert!(!first.host().terms(&job).expect("held").is_suspect);
 
     first.host().set_capacity(0);
-    first.host().suspect(&task);
-    first.release(&task).await.expect("release");
+    first.host().suspect(&job);
+    first.release(&job).await.expect("release");
     second.host().set_capacity(1);
-    let task = next_assignment(&second).await;
-    assert_eq!(task.attempt, 1);
-    assert!(second.host().terms(&task).expect("held").is_suspect);
+    let job = next_assignment(&second).await;
+    assert_eq!(job.attempt, 1);
+    assert!(second.host().terms(&job).expect("held").is_suspect);
 }
 
 #[tokio::test]
@@ -44,13 +44,13 @@ async fn reported_timeout_uses_an_attempt_without_draining_the_worker() {
         .start_to_close(Duration::from_secs(15))
         .initial_backoff(Duration::ZERO);
     let id = queue.submit_with(Bytes::new(), options).await.expect("submit");
-    let task = next_assignment(&worker).await;
-    let terms = worker.host().terms(&task).expect("held");
+    let job = next_assignment(&worker).await;
+    let terms = worker.host().terms(&job).expect("held");
     assert_eq!((terms.time_limit, terms.is_last), (Some(Duration::from_secs(15)), false));
-    worker.host().time_out(&task, "late".to_owned()).await.expect("time out");
+    worker.host().time_out(&job, "late".to_owned()).await.expect("time out");
 
-    let task = next_assignment(&worker).await;
-    let terms = worker.host().terms(&task).expect("held");
+    let job = next_assignment(&worker).await;
+    let terms = worker.host().terms(&job).expect("held");
     assert!(terms.is_last && !terms.is_suspect);
     let (record, _) = client.get(&format!("{root}/assign/w/{id}")).await.expect("assignment");
     assert!(!String::from_utf8_lossy(&record).contains("apart"), "{record:?}");
@@ -59,7 +59,7 @@ async fn reported_timeout_uses_an_attempt_without_draining_the_worker() {
 }
 
 #[tokio::test]
-async fn tasks_that_need_a_process_leave_the_other_slots_to_those_that_share() {
+async fn jobs_that_need_a_process_leave_the_other_slots_to_those_that_share() {
     let fixture = Fixture::start();
     let client = fixture.client().await;
     let root = fixture.root("exclusive");
@@ -74,16 +74,16 @@ async fn tasks_that_need_a_process_leave_the_other_slots_to_those_that_share() {
     let blocking = submit(TaskOptions::new().name("blocking")).await;
     submit(once.clone()).await;
     let mut running = Vec::new();
-    // The second master must count the tasks that the first one has assigned.
+    // The second master must count the jobs that the first one has assigned.
     for id in ["m1", "m2"] {
         let master = start_master(&client, &root, id).await;
         if running.is_empty() {
             running.push(next_assignment(&worker).await);
         }
         let sharing = submit(once.clone().share_last_attempt(true)).await;
-        let task = next_assignment(&worker).await;
-        assert_eq!(task.task, sharing);
-        assert!(!worker.host().terms(&task).expect("held").needs_own_process);
+        let job = next_assignment(&worker).await;
+        assert_eq!(job.task, sharing);
+        assert!(!worker.host().terms(&job).expect("held").needs_own_process);
         master.stop().await.expect("stop");
     }
     assert_eq!(running[0].task, first);
@@ -93,7 +93,7 @@ async fn tasks_that_need_a_process_leave_the_other_slots_to_those_that_share() {
 }
 
 #[tokio::test]
-async fn interrupted_task_stays_assigned_until_its_handler_has_returned() {
+async fn interrupted_job_stays_assigned_until_its_handler_has_returned() {
     let fixture = Fixture::start();
     let client = fixture.client().await;
     let root = fixture.root("interrupted");
@@ -107,7 +107,7 @@ async fn interrupted_task_stays_assigned_until_its_handler_has_returned() {
     let event = worker.host().next_offer().await;
     assert!(matches!(event, Some(WorkerEvent::Revoked { token, .. }) if token == first.token));
 
-    // The next task overtakes the interrupted one, whose slot is still taken.
+    // The next job overtakes the interrupted one, whose slot is still taken.
     let other = queue.submit_with(Bytes::new(), TaskOptions::new()).await.expect("submit");
     let overtaking = next_assignment(&worker).await;
     assert_eq!(overtaking.task, other);
@@ -137,11 +137,11 @@ async fn last_attempt_is_revoked_only_when_a_server_reports_the_expiry() {
 
     proxy.close();
     let event = worker.next().await;
-    assert!(matches!(event, Some(WorkerEvent::Revoked { task, .. }) if task == first.task));
+    assert!(matches!(event, Some(WorkerEvent::Revoked { task: job, .. }) if job == first.task));
     let (_, cause) = queue.result_with_cause(&last.task).await.expect("dead letter");
     assert_eq!(cause, Some(Cause::Vanished));
     assert!(worker.host().is_in_outage() && worker.host().terms(&last).is_some());
     proxy.open();
     let event = worker.next().await;
-    assert!(matches!(event, Some(WorkerEvent::Revoked { task, .. }) if task == last.task));
+    assert!(matches!(event, Some(WorkerEvent::Revoked { task: job, .. }) if job == last.task));
 }

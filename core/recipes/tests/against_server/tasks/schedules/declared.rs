@@ -10,9 +10,9 @@ use crate::fixture::Fixture;
 
 const HOUR_MS: u64 = 3_600_000;
 
-fn declared(name: &str, task: &str, every_ms: u64) -> ScheduleDefinition {
+fn declared(name: &str, job: &str, every_ms: u64) -> ScheduleDefinition {
     let schedule = ScheduleDefinition::every(name, Duration::from_millis(every_ms));
-    schedule.payload("{}").options(TaskOptions::new().name(task))
+    schedule.payload("{}").options(TaskOptions::new().name(job))
 }
 
 async fn intervals(schedules: &Schedules) -> Vec<(String, u64)> {
@@ -34,9 +34,9 @@ async fn workers_that_start_together_write_each_change_once() {
     for _ in 0..6 {
         workers.push(Schedules::new(fixture.client().await, &root));
     }
-    let tasks = ["report".to_owned()];
+    let jobs = ["report".to_owned()];
     let start = async |schedules: &[ScheduleDefinition]| {
-        let calls = workers.iter().map(|worker| worker.declare_definitions(&tasks, schedules));
+        let calls = workers.iter().map(|worker| worker.declare_definitions(&jobs, schedules));
         try_join_all(calls).await.expect("declare the schedules");
     };
     let version = async |name: &str| {
@@ -57,7 +57,7 @@ async fn workers_that_start_together_write_each_change_once() {
 }
 
 #[tokio::test]
-async fn declaring_keeps_manual_schedules_and_those_of_other_tasks() {
+async fn declaring_keeps_manual_schedules_and_those_of_other_jobs() {
     let fixture = Fixture::start();
     let schedules = Schedules::new(fixture.client().await, &fixture.root("app"));
     let report = ["report".to_owned()];
@@ -83,7 +83,7 @@ async fn declaring_keeps_manual_schedules_and_those_of_other_tasks() {
 async fn invalid_declaration_is_named_and_nothing_is_stored() {
     let fixture = Fixture::start();
     let schedules = Schedules::new(fixture.client().await, &fixture.root("app"));
-    let tasks = ["report".to_owned()];
+    let jobs = ["report".to_owned()];
     for (invalid, reason) in [
         (declared("z", "report", 1), "every_ms"),
         (declared("z", "mail", HOUR_MS), "no task named \"mail\""),
@@ -93,7 +93,7 @@ async fn invalid_declaration_is_named_and_nothing_is_stored() {
         let start = format!("schedule {:?}: ", invalid.get_name());
         let all = [declared("a", "report", HOUR_MS), invalid];
         let error =
-            schedules.declare_definitions(&tasks, &all).await.expect_err("invalid declaration");
+            schedules.declare_definitions(&jobs, &all).await.expect_err("invalid declaration");
         assert_eq!(error.kind(), ErrorKind::InvalidArgument);
         assert!(error.message().starts_with(&start) && error.message().contains(reason), "{error}");
     }
@@ -102,7 +102,7 @@ async fn invalid_declaration_is_named_and_nothing_is_stored() {
     let json = br#"[{"name":"a","task":"report","payload":"{}","cron":"@daily","every_ms":null,
         "skip_overlap":true,"options":{"max_attempts":5,"key":"","max_running":2}}]"#;
     let all: Vec<ScheduleDefinition> = from_json(json).expect("valid JSON");
-    schedules.declare_definitions(&tasks, &all).await.expect("declare");
+    schedules.declare_definitions(&jobs, &all).await.expect("declare");
     let stored = schedules.list().await.expect("list").remove(0).schedule;
     let options = stored.get_options();
     assert_eq!((options.get_max_attempts(), stored.get_overlap()), (Some(5), Overlap::Skip));

@@ -4,8 +4,7 @@ use std::slice::from_ref;
 use std::time::Duration;
 
 use pinfold_recipes::{
-    Cause, Failure, MasterOptions, PurgeOptions, TaskId, TaskQueue, Worker, WorkerOptions,
-    from_json,
+    Cause, Failure, JobId, MasterOptions, PurgeOptions, TaskQueue, Worker, WorkerOptions, from_json,
 };
 use serde_json::{Value, json};
 
@@ -13,16 +12,16 @@ use super::{Flow, plain, stuck};
 use crate::fixture::{MULTI, connect, next_assignment};
 
 impl Flow {
-    pub(super) async fn fail(&self, task: &TaskId, reason: &str) {
-        let next = self.expect(task).await;
+    pub(super) async fn fail(&self, job: &JobId, reason: &str) {
+        let next = self.expect(job).await;
         self.worker.fail(&next, Failure::fatal(reason)).await.expect("fail the task");
     }
 
-    pub(super) async fn reason(&self, task: &TaskId) -> String {
-        self.outcome(task).await.expect_err("the task should fail")
+    pub(super) async fn reason(&self, job: &JobId) -> String {
+        self.outcome(job).await.expect_err("the task should fail")
     }
 
-    /// Runs the next task, which must come from `on_failure`, and returns its argument.
+    /// Runs the next job, which must come from `on_failure`, and returns its argument.
     pub(super) async fn next_alert(&self) -> Value {
         let next = next_assignment(&self.worker).await;
         assert_eq!(next.name, "alert");
@@ -52,10 +51,10 @@ async fn failure_runs_down_a_chain_and_a_retry_revives_it() {
     flow.reason(&sibling).await;
     assert!(flow.queue.retry(&chain[0]).await.unwrap());
     assert!(!flow.queue.retry(&chain[0]).await.unwrap());
-    assert_eq!(flow.queue.dead_tasks(&[]).await.unwrap(), [cancelled]);
+    assert_eq!(flow.queue.dead_jobs(&[]).await.unwrap(), [cancelled]);
     let mut value = "0".to_owned();
-    for task in &chain {
-        assert_eq!(flow.complete(task, value.clone()).await, value);
+    for job in &chain {
+        assert_eq!(flow.complete(job, value.clone()).await, value);
         value = format!("[{value}]");
     }
     assert!(flow.waits_for(&sibling).await.contains("absent"));
@@ -74,14 +73,14 @@ async fn revived_dependent_keeps_its_delay() {
 }
 
 #[tokio::test]
-async fn task_with_two_failed_inputs_needs_both_retried() {
+async fn job_with_two_failed_inputs_needs_both_retried() {
     let flow = Flow::start(1).await;
     let parts = [flow.submit(plain()).await, flow.submit(plain()).await];
     let total = flow.gather(&parts, plain()).await;
     flow.fail(&parts[0], "first").await;
     assert!(flow.reason(&total).await.ends_with("first"));
     flow.fail(&parts[1], "second").await;
-    // A replay keeps the ID of a task that has made others fail.
+    // A replay keeps the ID of a job that has made others fail.
     assert_eq!(flow.queue.replay(&parts[0]).await.unwrap(), parts[0]);
     assert!(flow.reason(&total).await.ends_with("second"));
     flow.complete(&parts[0], "1").await;
@@ -125,7 +124,7 @@ async fn retry_revives_more_than_one_request_holds_and_survives_a_lost_reply() {
 }
 
 #[tokio::test]
-async fn task_ends_as_its_returned_output_ends_and_is_revived_with_it() {
+async fn job_ends_as_its_returned_output_ends_and_is_revived_with_it() {
     let flow = Flow::start(1).await;
     let parent = flow.submit(plain()).await;
     let running = flow.expect(&parent).await;
@@ -141,7 +140,7 @@ async fn task_ends_as_its_returned_output_ends_and_is_revived_with_it() {
 }
 
 #[tokio::test]
-async fn returned_output_that_closes_a_cycle_fails_the_task() {
+async fn returned_output_that_closes_a_cycle_fails_the_job() {
     let mut flow = Flow::start(2).await;
     let selfish = flow.submit(plain()).await;
     flow.forward(flow.expect(&selfish).await, &selfish).await;
@@ -151,7 +150,7 @@ async fn returned_output_that_closes_a_cycle_fails_the_task() {
     let middle = flow.gather(from_ref(&parent), plain()).await;
     let last = flow.submit(plain().after([&middle])).await;
     let running = flow.expect(&parent).await;
-    // A new master reads the tasks in order, so another task than the culprit completes the cycle.
+    // A new master reads the jobs in order, so another job than the culprit completes the cycle.
     flow.stop_master().await;
     flow.forward(running, &last).await;
     flow.change_master(MasterOptions::new("next")).await;
@@ -166,7 +165,7 @@ async fn returned_output_that_closes_a_cycle_fails_the_task() {
 #[tokio::test]
 async fn input_that_disappears_or_is_not_json_fails_its_dependent() {
     let flow = Flow::start(1).await;
-    let missing = |input: &TaskId| format!("input {input} does not exist or has expired");
+    let missing = |input: &JobId| format!("input {input} does not exist or has expired");
     let purged = flow.submit(plain().name("absent")).await;
     let dependent = flow.submit(plain().after([&purged])).await;
     flow.queue.purge(&PurgeOptions::new().names(["absent"])).await.unwrap();

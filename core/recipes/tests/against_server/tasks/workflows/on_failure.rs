@@ -1,22 +1,22 @@
-//! Tests of the options of the task that `on_failure` submits.
+//! Tests of the options of the job that `on_failure` submits.
 
 use std::time::Duration;
 
 use pinfold_recipes::internal::HandlerOutcome;
 use pinfold_recipes::{
-    Failure, KeyLimit, KeyUntil, MAX_KEY, MAX_METADATA, MAX_PAYLOAD, TaskId, TaskOptions,
+    Failure, JobId, KeyLimit, KeyUntil, MAX_KEY, MAX_METADATA, MAX_PAYLOAD, TaskOptions,
 };
 
 use super::{Flow, id, plain, stuck};
 use crate::fixture::next_assignment;
 
 impl Flow {
-    /// Submits and cancels a task whose `on_failure` task has `options`.
-    async fn raise_alert(&self, options: TaskOptions) -> TaskId {
+    /// Submits and cancels a job whose `on_failure` job has `options`.
+    async fn raise_alert(&self, options: TaskOptions) -> JobId {
         let failing = stuck().metadata([("request", "r1"), ("team", "shop")]);
-        let task = self.submit(failing.on_failure("alert").on_failure_options(options)).await;
-        assert!(self.queue.cancel(&task, "").await.expect("cancel"));
-        task
+        let job = self.submit(failing.on_failure("alert").on_failure_options(options)).await;
+        assert!(self.queue.cancel(&job, "").await.expect("cancel"));
+        job
     }
 
     async fn unfinished(&self) -> u64 {
@@ -26,7 +26,7 @@ impl Flow {
 }
 
 #[tokio::test]
-async fn failure_task_has_its_own_options() {
+async fn failure_job_has_its_own_options() {
     let flow = Flow::start(2).await;
     let limit = KeyLimit { max_running: 1, ..KeyLimit::default() };
     let options = plain().max_attempts(9).limit(limit).metadata([("team", "ops")]).max_waiting(1);
@@ -43,7 +43,7 @@ async fn failure_task_has_its_own_options() {
 }
 
 #[tokio::test]
-async fn largest_task_can_fail_with_any_error() {
+async fn largest_job_can_fail_with_any_error() {
     let flow = Flow::start(1).await;
     let key = || "k".repeat(MAX_KEY);
     let limit = KeyLimit { key: key(), max_running: 1, ..KeyLimit::default() };
@@ -52,7 +52,7 @@ async fn largest_task_can_fail_with_any_error() {
     let alert = largest().key("a".repeat(MAX_KEY)).metadata(metadata("b", 3_000));
     let options = largest().metadata(metadata("a", MAX_METADATA));
     let options = options.on_failure("alert").on_failure_options(alert);
-    let task = flow.queue.submit_with(vec![7; MAX_PAYLOAD].into(), options).await.expect("submit");
+    let job = flow.queue.submit_with(vec![7; MAX_PAYLOAD].into(), options).await.expect("submit");
 
     let held = next_assignment(&flow.worker).await;
     let text = || "\0".repeat(20_000);
@@ -60,12 +60,12 @@ async fn largest_task_can_fail_with_any_error() {
     let outcome =
         HandlerOutcome::Failed { failure, trace: text(), error_type: Some(text()), delay: None };
     flow.worker.host().finish(&held, outcome).await.expect("fail the task");
-    assert!(flow.reason(&task).await.starts_with('\0'));
-    assert_eq!(flow.next_alert().await["id"], task.as_str());
+    assert!(flow.reason(&job).await.starts_with('\0'));
+    assert_eq!(flow.next_alert().await["id"], job.as_str());
 }
 
 #[tokio::test]
-async fn failure_task_obeys_its_key() {
+async fn failure_job_obeys_its_key() {
     let flow = Flow::start(1).await;
     flow.queue.pause().await.unwrap();
     let keyed = || plain().key("page");

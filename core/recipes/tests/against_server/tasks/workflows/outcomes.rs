@@ -1,28 +1,28 @@
-//! Tests of tasks that receive the failures of their inputs.
+//! Tests of jobs that receive the failures of their inputs.
 
 use std::time::Duration;
 
-use pinfold_recipes::{MasterOptions, TaskId, TaskOptions, from_json};
+use pinfold_recipes::{JobId, MasterOptions, TaskOptions, from_json};
 use serde_json::{Value, json};
 
 use super::{Flow, plain, stuck};
 
 impl Flow {
-    /// Submits a task whose payload is the list of the outcomes of `inputs`.
-    pub(super) async fn collect(&self, inputs: &[&TaskId], options: TaskOptions) -> TaskId {
+    /// Submits a job whose payload is the list of the outcomes of `inputs`.
+    pub(super) async fn collect(&self, inputs: &[&JobId], options: TaskOptions) -> JobId {
         let pointers = (0..).map(|index| format!("/{index}"));
         let options = options.outcomes(pointers.zip(inputs.iter().copied().cloned()));
         let payload = json!(vec![Value::Null; inputs.len()]).to_string();
         self.queue.submit_with(payload.into(), options).await.expect("submit")
     }
 
-    async fn received(&self, task: &TaskId) -> Value {
-        from_json(&self.complete(task, "0").await).expect("valid JSON")
+    async fn received(&self, job: &JobId) -> Value {
+        from_json(&self.complete(job, "0").await).expect("valid JSON")
     }
 }
 
 #[tokio::test]
-async fn task_receives_results_and_failures() {
+async fn job_receives_results_and_failures() {
     let mut flow = Flow::start(1).await;
     let done = flow.submit(plain()).await;
     let failed = flow.submit(plain()).await;
@@ -36,7 +36,7 @@ async fn task_receives_results_and_failures() {
     flow.change_master(MasterOptions::new("next")).await;
     flow.queue.cancel(&cancelled, "obsolete").await.unwrap();
 
-    let failure = |id: &TaskId, name, cause, reason, attempts, error_type| {
+    let failure = |id: &JobId, name, cause, reason, attempts, error_type| {
         let value = json!({
             "id": id.as_str(), "name": name, "cause": cause, "reason": reason,
             "attempts": attempts, "error_type": error_type,
@@ -49,7 +49,7 @@ async fn task_receives_results_and_failures() {
 }
 
 #[tokio::test]
-async fn task_waits_again_for_an_input_that_is_retried() {
+async fn job_waits_again_for_an_input_that_is_retried() {
     let flow = Flow::start(2).await;
     let part = flow.submit(plain()).await;
     let report = flow.collect(&[&part], plain().initial_backoff(Duration::ZERO)).await;
@@ -72,8 +72,8 @@ async fn dead_letter_is_kept_until_its_failure_has_been_received() {
     let slow = flow.submit(plain()).await;
     let report = flow.collect(&[&failed, &slow], plain()).await;
     let other = flow.submit(stuck()).await;
-    for task in [&failed, &other] {
-        flow.queue.cancel(task, "").await.unwrap();
+    for job in [&failed, &other] {
+        flow.queue.cancel(job, "").await.unwrap();
     }
     flow.wait_until_missing(&format!("dead/{other}")).await;
     flow.complete(&slow, "1").await;

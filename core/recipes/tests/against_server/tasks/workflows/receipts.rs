@@ -1,10 +1,10 @@
-//! Tests of a task whose attempts submit each task only once.
+//! Tests of a job whose attempts submit each job only once.
 
 use std::time::Duration;
 
 use pinfold_client::{Error, ErrorKind};
 use pinfold_recipes::internal::{CallReceipts, JobBatch};
-use pinfold_recipes::{Failure, MasterOptions, PurgeOptions, TaskId, TaskOptions};
+use pinfold_recipes::{Failure, JobId, MasterOptions, PurgeOptions, TaskOptions};
 
 use super::{Flow, plain, stuck};
 use crate::fixture::children;
@@ -13,10 +13,10 @@ impl Flow {
     /// Submits `payloads` as one attempt of `parent` would.
     async fn attempt(
         &self,
-        parent: &TaskId,
+        parent: &JobId,
         payloads: &[&'static str],
         options: &TaskOptions,
-    ) -> Result<Vec<TaskId>, Error> {
+    ) -> Result<Vec<JobId>, Error> {
         let mut receipts = CallReceipts::new(parent.clone());
         let names: Vec<_> = payloads
             .iter()
@@ -34,7 +34,7 @@ async fn later_attempt_submits_only_the_new_calls() {
     let held = flow.expect(&parent).await;
     let options = stuck();
     let calls = ["a", "b", "a"];
-    // An attempt that has lost its task can still be running.
+    // An attempt that has lost its job can still be running.
     let (first, rival) = tokio::join!(
         flow.attempt(&parent, &calls, &options),
         flow.attempt(&parent, &calls, &options)
@@ -81,7 +81,7 @@ async fn results_are_kept_until_the_parent_is_deleted() {
 }
 
 #[tokio::test]
-async fn deleted_task_is_submitted_again_unless_it_was_done() {
+async fn deleted_job_is_submitted_again_unless_it_was_done() {
     let flow = Flow::start(2).await;
     let parent = flow.submit(plain()).await;
     flow.expect(&parent).await;
@@ -90,8 +90,8 @@ async fn deleted_task_is_submitted_again_unless_it_was_done() {
     let calls = ["done", "cancelled", "purged"];
     let first = flow.attempt(&parent, &calls, &stuck()).await.unwrap();
     flow.queue.cancel(&first[1], "").await.unwrap();
-    for task in &first[..2] {
-        assert!(flow.queue.forget(task).await.unwrap());
+    for job in &first[..2] {
+        assert!(flow.queue.forget(job).await.unwrap());
     }
     assert_eq!(flow.queue.purge(&PurgeOptions::new()).await.unwrap(), 1);
     let second = flow.attempt(&parent, &calls, &stuck()).await.unwrap();

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use pinfold_client::ErrorKind;
 use pinfold_recipes::{
-    Failure, KeyLimit, KeyUntil, MasterOptions, Overlap, PurgeOptions, RetryOutcome,
-    ScheduleDefinition, Schedules, TaskId, WorkerEvent,
+    Failure, JobId, KeyLimit, KeyUntil, MasterOptions, Overlap, PurgeOptions, RetryOutcome,
+    ScheduleDefinition, Schedules, WorkerEvent,
 };
 
 use super::{Flow, plain, stuck};
@@ -14,11 +14,11 @@ use crate::fixture::next_assignment;
 
 const MOMENT: Duration = Duration::from_millis(1);
 
-/// A task that has returned the output of `total`, which gathers `parts`.
+/// A job that has returned the output of `total`, which gathers `parts`.
 struct FanOut {
-    parent: TaskId,
-    parts: [TaskId; 3],
-    total: TaskId,
+    parent: JobId,
+    parts: [JobId; 3],
+    total: JobId,
 }
 
 impl Flow {
@@ -45,17 +45,17 @@ impl Flow {
         assert_eq!(self.outcome(parent).await.expect("a result"), "3");
     }
 
-    /// Waits until retention has deleted a task that finishes now, and so has seen all others.
+    /// Waits until retention has deleted a job that finishes now, and so has seen all others.
     async fn await_retention(&self) {
         let marker = self.submit(plain()).await;
         self.complete(&marker, "0").await;
         self.wait_until_deleted(&marker).await;
     }
 
-    async fn refusal(&self, task: &TaskId) -> String {
-        match self.queue.retry_many(from_ref(task)).await.pop() {
+    async fn refusal(&self, job: &JobId) -> String {
+        match self.queue.retry_many(from_ref(job)).await.pop() {
             Some(Ok(RetryOutcome::Refused(reason))) => reason,
-            other => panic!("{task} was not refused: {other:?}"),
+            other => panic!("{job} was not refused: {other:?}"),
         }
     }
 }
@@ -69,17 +69,17 @@ async fn retry_of_a_returned_output_runs_only_the_failed_parts() {
     let flow = Flow::start(1).await;
     let fan_out = flow.failed_fan_out().await;
     assert!(flow.queue.retry(&fan_out.parent).await.unwrap());
-    assert!(flow.queue.dead_tasks(&[]).await.unwrap().is_empty());
+    assert!(flow.queue.dead_jobs(&[]).await.unwrap().is_empty());
     flow.finish(&fan_out).await;
 
     let fan_out = flow.failed_fan_out().await;
-    let dead = flow.queue.dead_tasks(&[]).await.unwrap();
+    let dead = flow.queue.dead_jobs(&[]).await.unwrap();
     assert_eq!(flow.queue.replay_dead(&[]).await.unwrap(), dead);
     flow.finish(&fan_out).await;
 }
 
 #[tokio::test]
-async fn cancelled_task_is_only_revived_by_its_own_retry() {
+async fn cancelled_job_is_only_revived_by_its_own_retry() {
     let flow = Flow::start(1).await;
     let parent = flow.submit(plain()).await;
     let running = flow.expect(&parent).await;
@@ -92,7 +92,7 @@ async fn cancelled_task_is_only_revived_by_its_own_retry() {
     flow.queue.cancel(&child, "").await.unwrap();
     flow.reason(&parent).await;
     assert_eq!(flow.refusal(&parent).await, format!("it needs the cancelled {child}"));
-    assert_eq!(flow.queue.dead_tasks(&[]).await.unwrap(), [parent, child]);
+    assert_eq!(flow.queue.dead_jobs(&[]).await.unwrap(), [parent, child]);
 }
 
 #[tokio::test]
@@ -102,11 +102,11 @@ async fn handler_runs_again_if_a_cause_was_deleted() {
     flow.queue.forget(&parts[2]).await.unwrap();
     assert!(flow.queue.retry(&parent).await.unwrap());
     flow.complete(&parent, "1").await;
-    assert_eq!(flow.queue.dead_tasks(&[]).await.unwrap(), [parts[1].clone(), total]);
+    assert_eq!(flow.queue.dead_jobs(&[]).await.unwrap(), [parts[1].clone(), total]);
 }
 
 #[tokio::test]
-async fn failed_task_keeps_its_inputs_under_every_master_until_it_is_deleted() {
+async fn failed_job_keeps_its_inputs_under_every_master_until_it_is_deleted() {
     let mut flow = Flow::start(1).await;
     let fan_out = flow.failed_fan_out().await;
     flow.change_master(short_retention()).await;
@@ -151,7 +151,7 @@ async fn after_accepts_a_deleted_input_only_if_it_had_succeeded() {
     assert!(flow.reason(&dependent).await.contains("does not exist"));
 }
 
-/// The list of the tasks that were deleted without succeeding is bounded, and joins old ranges.
+/// The list of the jobs that were deleted without succeeding is bounded, and joins old ranges.
 #[tokio::test]
 async fn many_deletions_neither_fail_a_dependent_nor_repeat_a_handler() {
     let mut flow = Flow::start(1).await;
@@ -229,29 +229,29 @@ async fn cancelled_handler_holds_back_its_retry_and_its_limit_until_it_returns()
     let host = flow.worker.host();
     let mut handlers = Vec::new();
     for options in [plain(), plain().limit(limit.clone())] {
-        let task = flow.submit(options).await;
-        handlers.push(flow.expect(&task).await);
+        let job = flow.submit(options).await;
+        handlers.push(flow.expect(&job).await);
     }
     flow.submit(plain().limit(limit)).await;
     for handler in &handlers {
         flow.queue.cancel(&handler.task, "").await.unwrap();
         assert!(flow.queue.retry(&handler.task).await.unwrap());
     }
-    // This task is due after both retries, so it must overtake them.
+    // This job is due after both retries, so it must overtake them.
     let later = flow.submit(plain().delay(Duration::from_millis(2_300))).await;
-    let next_task = async || loop {
+    let next_job = async || loop {
         if let Some(WorkerEvent::Assigned(next)) = host.next_offer().await {
             return next.task;
         }
     };
-    assert_eq!(next_task().await, later);
+    assert_eq!(next_job().await, later);
     assert!(flow.waits_for(&handlers[0].task).await.contains("handler to return on worker"));
     host.free_slot(&handlers[0]);
-    assert_eq!(next_task().await, handlers[0].task);
+    assert_eq!(next_job().await, handlers[0].task);
 }
 
 #[tokio::test]
-async fn retry_leaves_a_failed_input_alone_if_the_task_accepts_its_failure() {
+async fn retry_leaves_a_failed_input_alone_if_the_job_accepts_its_failure() {
     let flow = Flow::start(1).await;
     let part = flow.submit(plain()).await;
     let options = plain().outcomes([("/0", part.clone())]);
@@ -259,12 +259,12 @@ async fn retry_leaves_a_failed_input_alone_if_the_task_accepts_its_failure() {
     flow.fail(&part, "broken").await;
     flow.fail(&report, "broken").await;
     assert!(flow.queue.retry(&report).await.unwrap());
-    assert_eq!(flow.queue.dead_tasks(&[]).await.unwrap(), [part]);
+    assert_eq!(flow.queue.dead_jobs(&[]).await.unwrap(), [part]);
     flow.complete(&report, "0").await;
 }
 
 #[tokio::test]
-async fn key_ends_with_its_retention_although_a_failed_task_keeps_the_result() {
+async fn key_ends_with_its_retention_although_a_failed_job_keeps_the_result() {
     let flow = Flow::start(1).await;
     let keyed = || plain().key("k").keep_result(MOMENT);
     let part = flow.submit(keyed()).await;

@@ -2,28 +2,28 @@
 
 use std::slice::from_ref;
 
-use pinfold_recipes::{Cause, TaskId};
+use pinfold_recipes::{Cause, JobId};
 use serde_json::{Value, json};
 
 use super::{Flow, id, plain, stuck};
 
 impl Flow {
     /// Returns the counts of a workflow that are not 0.
-    async fn counts(&self, task: &TaskId) -> Value {
-        let counts = self.queue.workflow(task).await.expect("count").expect("the task exists");
+    async fn counts(&self, job: &JobId) -> Value {
+        let counts = self.queue.workflow(job).await.expect("count").expect("the task exists");
         let mut counts = json!(counts);
         counts.as_object_mut().expect("a map").retain(|_, count| *count != 0);
         counts
     }
 
-    async fn cause(&self, task: &TaskId) -> Option<Cause> {
-        let status = self.queue.status(task).await.expect("status").expect("the task exists");
+    async fn cause(&self, job: &JobId) -> Option<Cause> {
+        let status = self.queue.status(job).await.expect("status").expect("the task exists");
         status.setback.map(|(cause, _)| cause)
     }
 }
 
 #[tokio::test]
-async fn counts_cover_the_same_tasks_from_start_to_end() {
+async fn counts_cover_the_same_jobs_from_start_to_end() {
     let flow = Flow::start(1).await;
     let parent = flow.submit(plain()).await;
     let held = flow.expect(&parent).await;
@@ -44,7 +44,7 @@ async fn counts_cover_the_same_tasks_from_start_to_end() {
 }
 
 #[tokio::test]
-async fn cancellation_spares_what_other_tasks_need() {
+async fn cancellation_spares_what_other_jobs_need() {
     let flow = Flow::start(1).await;
     let own = flow.submit(plain()).await;
     let below_shared = flow.submit(stuck()).await;
@@ -56,14 +56,14 @@ async fn cancellation_spares_what_other_tasks_need() {
     let other = flow.collect(&[&shared], plain()).await;
 
     assert!(flow.queue.cancel_workflow(&report, "obsolete").await.unwrap());
-    for task in [&report, &middle, &own] {
-        assert_eq!(flow.cause(task).await, Some(Cause::Cancelled), "{task}");
+    for job in [&report, &middle, &own] {
+        assert_eq!(flow.cause(job).await, Some(Cause::Cancelled), "{job}");
     }
     assert!(flow.reason(&doomed).await.ends_with("was cancelled: obsolete"));
     assert_eq!(flow.counts(&other).await, json!({"waiting": 1, "blocked": 2}));
     assert!(!flow.queue.cancel_workflow(&report, "").await.unwrap());
 
-    // A task that has already ended still leads to its inputs.
+    // A job that has already ended still leads to its inputs.
     flow.queue.cancel(&other, "").await.unwrap();
     assert!(flow.queue.cancel_workflow(&report, "").await.unwrap());
     assert_eq!(flow.counts(&report).await, json!({"cancelled": 5}));

@@ -7,7 +7,7 @@
 use anyhow::{Context, Result, bail, ensure};
 use pinfold_client::{Client, Options};
 use pinfold_recipes::internal::{AppHost, HandlerOutcome, HostHandle};
-use pinfold_recipes::{Assignment, Cause, TaskId, TaskOptions, TaskQueue, TaskState, WorkerEvent};
+use pinfold_recipes::{Assignment, Cause, JobId, Place, TaskOptions, TaskQueue, WorkerEvent};
 use xtask::build::release::Programs;
 
 use super::{POLL_INTERVAL, QueueProcess, VERSIONS};
@@ -43,7 +43,7 @@ pub(super) async fn run(hosts: &str, programs: &[Programs; 2]) -> Result<()> {
     // A released master that joins after a cancellation must not run the task again.
     let running = fleet.start_job(host).await?;
     fleet.operate(CURRENT, "cancel", &running.task)?;
-    ensure!(fleet.queue.dead_tasks(&[]).await?.last() != Some(&running.task), "it has no mark");
+    ensure!(fleet.queue.dead_jobs(&[]).await?.last() != Some(&running.task), "it has no mark");
     fleet.fail_over().await?;
     client.close().await?;
     fleet.wait_for_letter(&running.task).await
@@ -62,7 +62,7 @@ impl Fleet<'_> {
         }
         expect_cancellation(host, &job).await?;
         // A task that gave up its place now could overlap with the next one of its key.
-        let is_dead = self.queue.dead_tasks(&[]).await?.contains(&job.task);
+        let is_dead = self.queue.dead_jobs(&[]).await?.contains(&job.task);
         ensure!(!is_dead, "the {} operator has not marked {}", VERSIONS[operator], job.task);
         self.fail_over().await?;
         host.free_slot(&job);
@@ -86,10 +86,10 @@ impl Fleet<'_> {
     }
 
     /// Cancels or replays a task with the program of `version`, and returns the task's ID.
-    fn operate(&self, version: usize, action: &str, task: &TaskId) -> Result<TaskId> {
+    fn operate(&self, version: usize, action: &str, task: &JobId) -> Result<JobId> {
         let arguments = [self.hosts, ROOT, action, task.as_str()];
         let operator = || QueueProcess::output(&self.programs[version], arguments);
-        TaskId::parse(tokio::task::block_in_place(operator)?.trim()).context("no task ID")
+        JobId::parse(tokio::task::block_in_place(operator)?.trim()).context("no task ID")
     }
 
     /// Kills the master, and waits until one of the other version leads.
@@ -103,20 +103,20 @@ impl Fleet<'_> {
         Ok(())
     }
 
-    async fn wait_until_running(&self, task: &TaskId) -> Result<()> {
+    async fn wait_until_running(&self, task: &JobId) -> Result<()> {
         loop {
             let status = self.queue.status(task).await?.context("the task is missing")?;
-            if status.state == TaskState::Assigned && status.waits_for.is_empty() {
+            if status.state == Place::Assigned && status.waits_for.is_empty() {
                 return Ok(());
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 
-    async fn wait_for_letter(&self, task: &TaskId) -> Result<()> {
-        while !self.queue.dead_tasks(&[]).await?.contains(task) {
+    async fn wait_for_letter(&self, task: &JobId) -> Result<()> {
+        while !self.queue.dead_jobs(&[]).await?.contains(task) {
             let state = self.queue.status(task).await?.map(|status| status.state);
-            ensure!(state == Some(TaskState::Dead), "the cancelled {task} is {state:?}");
+            ensure!(state == Some(Place::Dead), "the cancelled {task} is {state:?}");
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use pinfold_recipes::TaskState;
+use pinfold_recipes::Place;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -13,7 +13,7 @@ use super::{JobChecks, SCRAP, Stage, Task, needs_of};
 pub(crate) enum Removal {
     Forget(String),
     /// A purge of the tasks of [`SCRAP`] that are in this state.
-    Purge(TaskState),
+    Purge(Place),
 }
 
 #[derive(Default)]
@@ -37,10 +37,10 @@ impl Removals {
             Removal::Forget(named) => named == name && (task.is_failed() || task.result.is_some()),
             Removal::Purge(state) => {
                 let stage = match state {
-                    TaskState::Waiting => Stage::Waiting,
-                    TaskState::Assigned => Stage::Assigned,
-                    TaskState::Done => Stage::Done,
-                    TaskState::Dead => Stage::Dead,
+                    Place::Waiting => Stage::Waiting,
+                    Place::Assigned => Stage::Assigned,
+                    Place::Done => Stage::Done,
+                    Place::Dead => Stage::Dead,
                 };
                 task.is_scrap()
                     && if task.is_failed() { stage == Stage::Dead } else { stage == task.stage }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use pinfold_recipes::internal::{AttemptTerms, HandlerOutcome, HostHandle};
-use pinfold_recipes::{Assignment, Cause, TaskId};
+use pinfold_recipes::{Assignment, Cause, JobId};
 use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
@@ -59,7 +59,7 @@ pub(in crate::workload::recipes) struct RunningHandler<'a> {
 impl<'a> RunningHandler<'a> {
     pub(in crate::workload::recipes) fn start(
         user: &'a User,
-        (token, task): (i64, &TaskId),
+        (token, task): (i64, &JobId),
         handler: Handler,
     ) -> RunningHandler<'a> {
         let id = (token, task.to_string());

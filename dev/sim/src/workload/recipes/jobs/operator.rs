@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use pinfold_client::{Error, ErrorCode};
-use pinfold_recipes::{Cause, FunctionLimit, PurgeOptions, TaskId, TaskState};
+use pinfold_recipes::{Cause, JobId, Place, PurgeOptions, TaskLimit};
 use tokio::time::sleep;
 
 use super::pick;
@@ -42,14 +42,14 @@ pub(super) async fn run((mut user, mut random): (User, Random)) {
 
 /// Lets the remaining tasks of the function finish.
 async fn release_function(user: &User) -> Result<(), Error> {
-    user.job_queue().resume_function(HOOK).await?;
-    user.job_queue().limit_function(HOOK, FunctionLimit::new()).await
+    user.job_queue().resume_task(HOOK).await?;
+    user.job_queue().limit_task(HOOK, TaskLimit::new()).await
 }
 
-fn new_limit(random: &mut Random) -> FunctionLimit {
-    let (running, period) = (FunctionLimit::new().max_running(1), Duration::from_secs(1));
-    let rate = FunctionLimit::new().max_starts(2, period);
-    *random.pick(&[running, rate, running.max_starts(3, period), FunctionLimit::new()])
+fn new_limit(random: &mut Random) -> TaskLimit {
+    let (running, period) = (TaskLimit::new().max_running(1), Duration::from_secs(1));
+    let rate = TaskLimit::new().max_starts(2, period);
+    *random.pick(&[running, rate, running.max_starts(3, period), TaskLimit::new()])
 }
 
 async fn act(user: &User, random: &mut Random) -> Result<(), Error> {
@@ -60,22 +60,21 @@ async fn act(user: &User, random: &mut Random) -> Result<(), Error> {
         3 => queue.cancel_workflow(&recent, "").await.map(drop),
         4 | 5 => remove(user, Removal::Forget(recent.to_string()), queue.forget(&recent)).await,
         6 => {
-            let states =
-                [TaskState::Waiting, TaskState::Assigned, TaskState::Done, TaskState::Dead];
+            let states = [Place::Waiting, Place::Assigned, Place::Done, Place::Dead];
             let state = *random.pick(&states);
             let options = PurgeOptions::new().states([state]).names([SCRAP]);
             remove(user, Removal::Purge(state), queue.purge(&options)).await
         }
         7 | 8 => {
             let causes = [Cause::Failed, Cause::Vanished, Cause::Deadline];
-            let mut tasks = queue.dead_tasks(&causes[..3 * random.below(2) as usize]).await?;
+            let mut tasks = queue.dead_jobs(&causes[..3 * random.below(2) as usize]).await?;
             tasks.drain(..tasks.len().saturating_sub(MAX_BULK));
             tasks.sort_by_cached_key(|_| random.next_u64());
             repair(user, way, tasks).await
         }
-        9 => queue.pause_function(HOOK).await,
-        10 | 11 => queue.resume_function(HOOK).await,
-        12 => queue.limit_function(HOOK, new_limit(random)).await,
+        9 => queue.pause_task(HOOK).await,
+        10 | 11 => queue.resume_task(HOOK).await,
+        12 => queue.limit_task(HOOK, new_limit(random)).await,
         13 | 14 => queue.run_now(&recent).await.map(drop),
         _ => {
             let only_dependents = random.one_in(2);
@@ -98,12 +97,12 @@ async fn remove<T>(
 }
 
 /// Replays `tasks` in one call or retries them one by one, and checks the outcome of each call.
-pub(super) async fn repair(user: &User, way: Repair, tasks: Vec<TaskId>) -> Result<(), Error> {
+pub(super) async fn repair(user: &User, way: Repair, tasks: Vec<JobId>) -> Result<(), Error> {
     let queue = user.job_queue();
     let calls = tasks.chunks(if way == Repair::Retry { 1 } else { MAX_BULK });
     // A distant client needs seconds for each large workflow, which could outlast the run.
     for tasks in calls.take_while(|_| user.phase.is_busy()) {
-        let names = tasks.iter().map(TaskId::to_string).collect();
+        let names = tasks.iter().map(JobId::to_string).collect();
         let (call, mut renamed) = (user.with_jobs(|jobs| jobs.begin_repair(names)), Vec::new());
         if way == Repair::Retry {
             queue.retry(&tasks[0]).await?;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::Error;
 use pinfold_recipes::{
-    KeyLimit, KeyUntil, Overlap, ScheduleDefinition, Schedules, TaskId, TaskOptions, to_json,
+    JobId, KeyLimit, KeyUntil, Overlap, ScheduleDefinition, Schedules, TaskOptions, to_json,
 };
 use serde_json::Value;
 use tokio::time::sleep;
@@ -134,7 +134,7 @@ fn new_keyed_task(user: &User, script: Script, random: &mut Random) -> (Bytes, T
 }
 
 fn new_task(user: &User, has_inputs: bool, random: &mut Random) -> (Bytes, TaskOptions) {
-    let mut choose = |max: u64| -> Vec<TaskId> {
+    let mut choose = |max: u64| -> Vec<JobId> {
         let count = if has_inputs { random.below(max + 1) } else { 0 };
         (0..count).filter_map(|_| user.pick_recent(random)).collect()
     };
@@ -152,9 +152,9 @@ fn new_task(user: &User, has_inputs: bool, random: &mut Random) -> (Bytes, TaskO
         _ => Handling::Finish,
     };
     let call = Call {
-        inputs: inputs.iter().map(TaskId::to_string).collect(),
+        inputs: inputs.iter().map(JobId::to_string).collect(),
         values: vec![Value::Null; inputs.len()],
-        after: after.iter().map(TaskId::to_string).collect(),
+        after: after.iter().map(JobId::to_string).collect(),
         accepts_failures: random.one_in(3),
         has_on_failure: random.one_in(5),
         shares_alert: random.one_in(3),

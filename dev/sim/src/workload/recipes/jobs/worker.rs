@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Error, ErrorKind};
 use pinfold_recipes::internal::{CallReceipts, HandlerOutcome, JobBatch};
-use pinfold_recipes::{Assignment, Failure, TaskId, TaskOptions, WorkerOptions, to_json};
+use pinfold_recipes::{Assignment, Failure, JobId, TaskOptions, WorkerOptions, to_json};
 use tokio::time::sleep;
 
 use super::Script;
@@ -82,7 +82,7 @@ async fn deploy(
 /// Checks a task's payload, and returns its result after a while.
 async fn handle(
     user: &User,
-    (task, token): (&TaskId, i64),
+    (task, token): (&JobId, i64),
     call: &Call,
     random: &mut Random,
 ) -> Result<Bytes, Failure> {
@@ -142,7 +142,7 @@ impl Application for Handlers {
 }
 
 /// Submits the parts of `parent`, unless an earlier attempt has, and returns the last one.
-async fn fan_out(user: &User, parent: &TaskId) -> Result<TaskId, Error> {
+async fn fan_out(user: &User, parent: &JobId) -> Result<JobId, Error> {
     // The run must not end while a call is in flight.
     let _submitting = Waiting::begin(&user.recorder, "the last fan-out");
     let (mut receipts, mut names, mut calls) = (CallReceipts::new(parent.clone()), vec![], vec![]);
@@ -168,9 +168,9 @@ async fn claim_tasks(user: &User, random: &mut Random) -> Result<(), Error> {
             () = user.phase.reached(Phase::Closing) => return Ok(()),
         };
         let handler = Handler::of_claim(user.host.id, options.capacity);
-        let running = RunningHandler::start(user, (claim.token(), &claim.task), handler);
+        let running = RunningHandler::start(user, (claim.token(), &claim.job), handler);
         let outcome =
-            handle(user, (&claim.task, claim.token()), &Call::decode(&claim.payload), random).await;
+            handle(user, (&claim.job, claim.token()), &Call::decode(&claim.payload), random).await;
         drop(running);
         let settled = match outcome {
             Ok(result) => claim.complete(result).await,

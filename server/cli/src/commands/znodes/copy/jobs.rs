@@ -3,7 +3,7 @@
 //! A delay counts from the creation of the job's znode, and a worker records its starts as zxids.
 //! The client protocol can copy neither.
 
-use pinfold_recipes::TaskId;
+use pinfold_recipes::JobId;
 use serde_json::{Map, Value};
 
 use super::{Tree, Znode, text};
@@ -15,7 +15,7 @@ const REMEDY: &str = "to keep jobs exactly, use `pinfold backup` and `pinfold re
 
 /// Returns the header and the rest of the data, if the znode at `path` is a job.
 fn job_record<'a>(path: &str, znode: &'a Znode) -> Option<(Map<String, Value>, &'a [u8])> {
-    TaskId::parse(path.rsplit('/').next()?)?;
+    JobId::parse(path.rsplit('/').next()?)?;
     let data = znode.data.as_ref()?;
     let line = data.split(|byte| *byte == b'\n').next()?;
     let header: Map<String, Value> = serde_json::from_slice(line).ok()?;

@@ -49,7 +49,7 @@ fn copies_name_the_first_started_jobs() {
         for part in ["7 started", "and 2 more", "pinfold restore"] {
             assert!(warnings.contains(part), "{part}: {warnings}");
         }
-        let named = claims.iter().filter(|claim| warnings.contains(claim.task.as_str()));
+        let named = claims.iter().filter(|claim| warnings.contains(claim.job.as_str()));
         assert_eq!(named.count(), 5, "{warnings}");
     }
 }
@@ -101,5 +101,5 @@ fn follow_warns_about_a_job_that_arrives_after_the_initial_copy() {
     let claim = start_job(&runtime, &source);
     finish(following);
     let warnings = std::fs::read_to_string(&log).unwrap();
-    assert_eq!(warnings.matches(claim.task.as_str()).count(), 1, "{warnings}");
+    assert_eq!(warnings.matches(claim.job.as_str()).count(), 1, "{warnings}");
 }

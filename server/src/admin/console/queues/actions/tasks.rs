@@ -5,7 +5,7 @@ use hyper::StatusCode;
 use pinfold_client::{Client, Error};
 use pinfold_proto::Acl;
 use pinfold_recipes::internal::inspect::{Inspector, JobSelection, JobState, lost_inputs};
-use pinfold_recipes::{PurgeOptions, RetryOutcome, TaskId, TaskQueue};
+use pinfold_recipes::{JobId, PurgeOptions, RetryOutcome, TaskQueue};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -29,9 +29,9 @@ pub(super) struct Selection {
 }
 
 /// The result of an action on one task. A retry yields the ID under which the task waits.
-type TaskOutcome = Result<Option<TaskId>, HttpError>;
+type TaskOutcome = Result<Option<JobId>, HttpError>;
 
-fn report_retry(task: &TaskId, outcome: Result<RetryOutcome, Error>) -> TaskOutcome {
+fn report_retry(task: &JobId, outcome: Result<RetryOutcome, Error>) -> TaskOutcome {
     match outcome.map_err(|error| http_error(&error))? {
         RetryOutcome::Revived => Ok(Some(task.clone())),
         RetryOutcome::Refused(reason) => {
@@ -45,10 +45,10 @@ impl ActionRun<'_> {
     /// Retries the failed jobs of a workflow in one call, so that none fails again in between.
     pub(super) async fn retry_workflow(
         &self,
-        root: TaskId,
+        root: JobId,
         include_cancelled: bool,
     ) -> Result<Value, HttpError> {
-        let acl = self.acl_for(|queue| queue.task_path(&root))?;
+        let acl = self.acl_for(|queue| queue.job_path(&root))?;
         let mut states = vec![JobState::Failed];
         if include_cancelled {
             states.push(JobState::Cancelled);
@@ -61,8 +61,8 @@ impl ActionRun<'_> {
         self.report(tasks.into_iter().zip(outcomes).collect(), 0)
     }
 
-    pub(super) async fn cancel_workflow(&self, root: &TaskId) -> Result<Value, HttpError> {
-        let client = self.open_session(self.acl_for(|queue| queue.task_path(root))?).await?;
+    pub(super) async fn cancel_workflow(&self, root: &JobId) -> Result<Value, HttpError> {
+        let client = self.open_session(self.acl_for(|queue| queue.job_path(root))?).await?;
         let queue = TaskQueue::new(client.clone(), &self.request.path);
         let outcome = queue.cancel_workflow(root, &self.cancellation_reason()).await;
         // If closing fails, the session expires.
@@ -79,7 +79,7 @@ impl ActionRun<'_> {
     }
 
     /// Returns those of `tasks` that have not changed since the request's selection.
-    async fn still_selected(&self, mut tasks: Vec<TaskId>) -> Result<Vec<TaskId>, HttpError> {
+    async fn still_selected(&self, mut tasks: Vec<JobId>) -> Result<Vec<JobId>, HttpError> {
         let Some(Selection { filter, zxid }) = &self.request.selection else { return Ok(tasks) };
         let filter = parse_filter(filter)?;
         let zxid = zxid.as_deref().map_or(Ok(i64::MAX), |text| {
@@ -100,12 +100,12 @@ impl ActionRun<'_> {
                 "the request has {count} tasks: send 1 to {MAX_TASKS}"
             )));
         }
-        let mut outcomes: Vec<(TaskId, TaskOutcome)> = Vec::new();
+        let mut outcomes: Vec<(JobId, TaskOutcome)> = Vec::new();
         // A client has one default ACL, so tasks with different ACLs need different sessions.
-        let mut groups: Vec<(Vec<Acl>, Vec<TaskId>)> = Vec::new();
+        let mut groups: Vec<(Vec<Acl>, Vec<JobId>)> = Vec::new();
         let tasks = names.iter().map(|name| parse_task_id(name)).collect::<Result<_, _>>()?;
         for task in self.still_selected(tasks).await? {
-            match self.acl_for(|queue| queue.task_path(&task)) {
+            match self.acl_for(|queue| queue.job_path(&task)) {
                 Ok(acl) => match groups.iter_mut().find(|(known, _)| *known == acl) {
                     Some((_, tasks)) => tasks.push(task),
                     None => groups.push((acl, vec![task])),
@@ -128,7 +128,7 @@ impl ActionRun<'_> {
     /// selection and only the states of the tasks were in the way.
     fn report(
         &self,
-        outcomes: Vec<(TaskId, TaskOutcome)>,
+        outcomes: Vec<(JobId, TaskOutcome)>,
         skipped: usize,
     ) -> Result<Value, HttpError> {
         let is_about_state =
@@ -141,7 +141,7 @@ impl ActionRun<'_> {
         }
         let entries = outcomes.iter().map(|(task, outcome)| match outcome {
             Ok(new) => {
-                json!({ "task": task.as_str(), "new_task": new.as_ref().map(TaskId::as_str) })
+                json!({ "task": task.as_str(), "new_task": new.as_ref().map(JobId::as_str) })
             }
             Err((status, message)) => {
                 json!({ "task": task.as_str(), "error": message, "status": status.as_u16() })
@@ -150,7 +150,7 @@ impl ActionRun<'_> {
         Ok(json!({ "outcomes": entries.collect::<Value>(), "skipped": skipped }))
     }
 
-    async fn change_group(&self, client: Client, tasks: &[TaskId]) -> Vec<TaskOutcome> {
+    async fn change_group(&self, client: Client, tasks: &[JobId]) -> Vec<TaskOutcome> {
         let queue = TaskQueue::new(client.clone(), &self.request.path);
         let report = |changed: Vec<Result<bool, Error>>, refusal: &str| -> Vec<TaskOutcome> {
             let outcomes = tasks.iter().zip(changed).map(|(task, changed)| match changed {
@@ -178,7 +178,7 @@ impl ActionRun<'_> {
                 let options = PurgeOptions::from(JobSelection::new(unstarted)).only(tasks.to_vec());
                 let purged = queue.purge(&options).await;
                 // A purge only returns a count, so the tree must show which tasks are gone.
-                let outcome = |task| match self.acl_for(|queue| queue.task_path(task)) {
+                let outcome = |task| match self.acl_for(|queue| queue.job_path(task)) {
                     Err((StatusCode::NOT_FOUND, _)) => Ok(true),
                     _ => purged.clone().map(|_| false),
                 };
@@ -192,18 +192,13 @@ impl ActionRun<'_> {
     }
 
     /// Retries `tasks`, except those that would fail again at once because an input was deleted.
-    async fn retry(
-        &self,
-        client: &Client,
-        queue: &TaskQueue,
-        tasks: &[TaskId],
-    ) -> Vec<TaskOutcome> {
+    async fn retry(&self, client: &Client, queue: &TaskQueue, tasks: &[JobId]) -> Vec<TaskOutcome> {
         // After an error, the retry repeats the same reads, and reports the error for each task.
         let lost = lost_inputs(client, &self.request.path, tasks).await.unwrap_or_default();
         let possible =
             Vec::from_iter(tasks.iter().filter(|task| !lost.contains_key(*task)).cloned());
         let mut retries = queue.retry_many(&possible).await.into_iter();
-        let outcome = |task: &TaskId| match lost.get(task) {
+        let outcome = |task: &JobId| match lost.get(task) {
             Some(input) => Ok(RetryOutcome::Refused(format!("it needs the deleted job {input}"))),
             None => retries.next().unwrap_or(Ok(RetryOutcome::NotFailed)),
         };

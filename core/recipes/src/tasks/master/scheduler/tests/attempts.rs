@@ -9,13 +9,13 @@ use crate::tasks::model::placement::RECONSIDER_INTERVAL;
 
 const APART: Duration = Duration::from_secs(60);
 
-/// Makes a task a suspect with another attempt left after this one.
+/// Makes a job a suspect with another attempt left after this one.
 fn survivor(ready: &mut Ready) {
     ready.head.scheduling.keep_apart_ms = APART.as_millis() as u64;
     ready.head.attempt = 2;
 }
 
-/// Makes a task a suspect on its last attempt.
+/// Makes a job a suspect on its last attempt.
 pub(super) fn suspect(ready: &mut Ready) {
     survivor(ready);
     ready.head.attempt = 3;
@@ -30,10 +30,10 @@ fn failed_on(workers: &'static [&str]) -> impl Fn(&mut Ready) {
 }
 
 impl Scheduler {
-    /// Adds tasks without assigning any of them.
-    pub(super) fn add(&mut self, tasks: impl IntoIterator<Item = u32>, edit: impl Fn(&mut Ready)) {
+    /// Adds jobs without assigning any of them.
+    pub(super) fn add(&mut self, jobs: impl IntoIterator<Item = u32>, edit: impl Fn(&mut Ready)) {
         self.is_paused = true;
-        for n in tasks {
+        for n in jobs {
             self.submit(n, &edit);
         }
         self.is_paused = false;
@@ -50,8 +50,8 @@ impl Scheduler {
     }
 
     pub(super) fn complete(&mut self, worker: &str, n: u32) {
-        self.on_event(QueueNode::Result(task(n)), EventKind::Created, &mut Vec::new());
-        let assignment = QueueNode::Assignment(worker.into(), task(n));
+        self.on_event(QueueNode::Result(job(n)), EventKind::Created, &mut Vec::new());
+        let assignment = QueueNode::Assignment(worker.into(), job(n));
         self.on_event(assignment, EventKind::Deleted, &mut Vec::new());
     }
 
@@ -94,11 +94,11 @@ fn only_the_unstarted_offer_is_withdrawn() {
     scheduler.on_event(QueueNode::Assignments(worker.clone()), EventKind::DataChanged, &mut out);
     assert_eq!(scheduler.planned(), [], "a task without deadlines should cost no read");
     scheduler.wait(WITHDRAWAL_DELAY);
-    let read = Action::ReadStarts { worker: worker.clone(), tasks: vec![task(1), task(2)] };
+    let read = Action::ReadStarts { worker: worker.clone(), jobs: vec![job(1), job(2)] };
     assert_eq!(scheduler.planned(), [read]);
     scheduler.on_starts_read("a", started_through(1, &[1, 2]), &mut out);
     let suspend = Action::SuspendWorker { worker: worker.clone() };
-    assert_eq!(out, [suspend, Action::Withdraw { worker, task: task(2) }]);
+    assert_eq!(out, [suspend, Action::Withdraw { worker, job: job(2) }]);
     scheduler.add([3], |_| {});
     assert_eq!(scheduler.step(), "", "the worker should be suspended at once");
 }
@@ -124,8 +124,8 @@ fn offer_is_looked_up_only_once() {
     for (through, unknown) in [(1, &[1, 2][..]), (2, &[])] {
         let written = QueueNode::Assignments("a".into());
         scheduler.on_event(written, EventKind::DataChanged, &mut Vec::new());
-        let tasks = unknown.iter().copied().map(task).collect();
-        assert_eq!(scheduler.planned(), [Action::ReadStarts { worker: "a".into(), tasks }]);
+        let jobs = unknown.iter().copied().map(job).collect();
+        assert_eq!(scheduler.planned(), [Action::ReadStarts { worker: "a".into(), jobs }]);
         scheduler.on_starts_read("a", started_through(through, unknown), &mut Vec::new());
         let overdue = scheduler.wait(Duration::from_secs(1));
         assert!(matches!(overdue[..], [Action::ReclaimOverdue(_)]), "{overdue:?}");
@@ -142,7 +142,7 @@ fn lookup_of_an_earlier_offer_does_not_start_the_deadline() {
     offer(&mut scheduler);
     scheduler.on_event(QueueNode::Assignments("a".into()), EventKind::DataChanged, &mut Vec::new());
     assert!(matches!(scheduler.planned()[..], [Action::ReadStarts { .. }]));
-    let returned = QueueNode::Assignment("a".into(), task(1));
+    let returned = QueueNode::Assignment("a".into(), job(1));
     scheduler.on_event(returned, EventKind::Deleted, &mut Vec::new());
     offer(&mut scheduler);
     scheduler.on_starts_read("a", started_through(1, &[1]), &mut Vec::new());
@@ -150,7 +150,7 @@ fn lookup_of_an_earlier_offer_does_not_start_the_deadline() {
 }
 
 #[test]
-fn suspects_run_alone_and_alternate_with_ordinary_tasks() {
+fn suspects_run_alone_and_alternate_with_ordinary_jobs() {
     let mut scheduler = scheduler(&[("a", 2)], 0);
     scheduler.add(1..=2, suspect);
     scheduler.add(3..=6, |_| {});
@@ -164,7 +164,7 @@ fn suspects_run_alone_and_alternate_with_ordinary_tasks() {
 }
 
 #[test]
-fn suspects_with_attempts_left_share_a_worker_with_other_tasks() {
+fn suspects_with_attempts_left_share_a_worker_with_other_jobs() {
     let mut scheduler = scheduler(&[("a", 9)], 1);
     assert_eq!(scheduler.step(), "1a");
     scheduler.add(2..=4, survivor);
@@ -193,7 +193,7 @@ fn isolated_attempt_and_other_suspects_exclude_each_other() {
 }
 
 #[test]
-fn worker_that_isolates_suspects_receives_them_like_other_tasks() {
+fn worker_that_isolates_suspects_receives_them_like_other_jobs() {
     let mut scheduler = scheduler(&[("a", 4)], 0);
     let head = WorkerHead { capacity: 4, isolates: true, ..WorkerHead::default() };
     scheduler.on_worker_read("a", Some(head), &mut Vec::new());
@@ -218,7 +218,7 @@ fn suspect_reserves_only_one_worker_and_not_forever() {
 }
 
 #[test]
-fn long_running_suspect_blocks_other_tasks_for_a_limited_time() {
+fn long_running_suspect_blocks_other_jobs_for_a_limited_time() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     scheduler.add(1..=2, suspect);
     scheduler.add([3], |_| {});
@@ -232,7 +232,7 @@ fn long_running_suspect_blocks_other_tasks_for_a_limited_time() {
 }
 
 #[test]
-fn retry_waits_for_a_busy_worker_without_blocking_other_tasks() {
+fn retry_waits_for_a_busy_worker_without_blocking_other_jobs() {
     let mut scheduler = scheduler(&[("a", 1), ("b", 9)], 1);
     assert_eq!(scheduler.step(), "1a");
     scheduler.add(2..=3, failed_on(&["b"]));
@@ -247,7 +247,7 @@ fn retry_waits_for_a_busy_worker_without_blocking_other_tasks() {
 #[test]
 fn retries_with_different_histories_share_a_lane() {
     let mut scheduler = scheduler(&[("a", 1)], 0);
-    scheduler.add(1..=500, |ready| ready.head.history.failed_on = vec![ready.task.to_string()]);
+    scheduler.add(1..=500, |ready| ready.head.history.failed_on = vec![ready.job.to_string()]);
     assert_eq!(scheduler.backlog.open_lanes().count(), 1);
     assert_eq!(scheduler.step(), "1a");
 }
@@ -294,7 +294,7 @@ fn retry_avoids_as_many_earlier_workers_as_it_can() {
 #[test]
 fn failing_worker_gets_single_probes_until_it_recovers() {
     let mut scheduler = scheduler(&[("a", 1), ("b", 9)], 0);
-    // The master learns of the failures from the tasks that return to the queue.
+    // The master learns of the failures from the jobs that return to the queue.
     scheduler.add(1..=5, failed_on(&["b"]));
     scheduler.add(6..=20, |_| {});
     assert_eq!(scheduler.step(), "1a");
@@ -327,17 +327,17 @@ fn workers_are_not_throttled_without_a_healthy_alternative() {
 }
 
 #[test]
-fn tasks_that_no_worker_can_run_are_not_considered() {
+fn jobs_that_no_worker_can_run_are_not_considered() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     let large = Bytes::from(vec![0; READY_BYTES / 100]);
     scheduler.add(1..=200, |ready| {
-        ready.head.options.needs = vec![ready.task.to_string()].into();
+        ready.head.options.needs = vec![ready.job.to_string()].into();
         ready.payload = large.clone();
     });
     scheduler.add(201..=203, |_| {});
     assert_eq!(scheduler.backlog.open_lanes().count(), 1);
     assert_eq!(scheduler.step(), "201a 202a 203a", "the cache should have room for these tasks");
-    let abilities = vec![task(7).to_string()];
+    let abilities = vec![job(7).to_string()];
     scheduler.on_event(QueueNode::Worker("b".into()), EventKind::Created, &mut Vec::new());
     let head = WorkerHead { capacity: 0, abilities, ..WorkerHead::default() };
     scheduler.on_worker_read("b", Some(head), &mut Vec::new());
@@ -356,12 +356,12 @@ fn new_master_reads_the_priorities_before_it_assigns() {
             QueueSnapshot { backlog: listed(1..=last_listed), workers, ..QueueSnapshot::default() };
         let now = Instant::now();
         let mut scheduler = Scheduler::from_scan(scan, &Scheduler::new(now), now, &mut Vec::new());
-        // The other tasks were submitted during the scan.
+        // The other jobs were submitted during the scan.
         for n in last_listed + 1..=2 {
-            scheduler.on_event(QueueNode::Task(task(n)), EventKind::Created, &mut Vec::new());
+            scheduler.on_event(QueueNode::Job(job(n)), EventKind::Created, &mut Vec::new());
         }
         scheduler.planned();
-        scheduler.on_task_read(&task(1), 1, Some(ready(1, 1)));
+        scheduler.on_job_read(&job(1), 1, Some(ready(1, 1)));
         assert_eq!(scheduler.step(), "");
         if is_read_slow {
             scheduler.wait(MAX_RANKING_DELAY);
@@ -369,7 +369,7 @@ fn new_master_reads_the_priorities_before_it_assigns() {
         } else {
             let mut urgent = ready(2, 2);
             urgent.head.options.priority = 1;
-            scheduler.on_task_read(&task(2), 2, Some(urgent));
+            scheduler.on_job_read(&job(2), 2, Some(urgent));
             assert_eq!(scheduler.step(), "2a");
         }
     }
@@ -387,14 +387,14 @@ fn only_the_first_worker_waits_for_unread_priorities() {
         scheduler.on_worker_read(worker, head(1), &mut Vec::new());
     };
     scheduler.wait(MAX_RANKING_DELAY);
-    scheduler.on_event(QueueNode::Task(task(3)), EventKind::Created, &mut Vec::new());
+    scheduler.on_event(QueueNode::Job(job(3)), EventKind::Created, &mut Vec::new());
     join(&mut scheduler, "a");
     assert_eq!(scheduler.step(), "");
     let mut urgent = ready(3, 3);
     urgent.head.options.priority = 1;
-    scheduler.on_task_read(&task(3), 3, Some(urgent));
+    scheduler.on_job_read(&job(3), 3, Some(urgent));
     assert_eq!(scheduler.step(), "3a");
-    scheduler.on_event(QueueNode::Task(task(4)), EventKind::Created, &mut Vec::new());
+    scheduler.on_event(QueueNode::Job(job(4)), EventKind::Created, &mut Vec::new());
     join(&mut scheduler, "b");
     assert_eq!(scheduler.step(), "1b");
 }
@@ -405,7 +405,7 @@ fn resumed_queue_waits_for_unread_priorities_for_a_limited_time() {
     scheduler.on_event(QueueNode::Paused, EventKind::Created, &mut Vec::new());
     scheduler.submit(1, |_| {});
     scheduler.wait(MAX_RANKING_DELAY);
-    scheduler.on_event(QueueNode::Task(task(2)), EventKind::Created, &mut Vec::new());
+    scheduler.on_event(QueueNode::Job(job(2)), EventKind::Created, &mut Vec::new());
     scheduler.on_event(QueueNode::Paused, EventKind::Deleted, &mut Vec::new());
     assert_eq!(scheduler.step(), "");
     assert_eq!(scheduler.next_timer(), Some(scheduler.now + MAX_RANKING_DELAY));
@@ -414,7 +414,7 @@ fn resumed_queue_waits_for_unread_priorities_for_a_limited_time() {
 }
 
 #[test]
-fn task_keeps_its_place_if_the_assignment_parent_is_missing() {
+fn job_keeps_its_place_if_the_assignment_parent_is_missing() {
     let mut scheduler = scheduler(&[("a", 1)], 2);
     let (_, worker, ready) = scheduler.assignments().remove(0);
     scheduler.on_assign_reply(&worker, ready, Some(AssignFailure::ParentMissing), &mut Vec::new());
@@ -438,7 +438,7 @@ fn retry_takes_any_worker_before_its_start_deadline() {
 
 #[test]
 fn retry_with_a_limit_waits_for_a_better_worker_unless_it_holds_back_its_key() {
-    for (max_running, later_tasks, expected) in
+    for (max_running, later_jobs, expected) in
         [(1, 0, ""), (1, 1, "2a"), (10, 200, "3a"), (100, 0, ""), (1_000, 200, "3a")]
     {
         let limit = Some(super::limits::running("k", max_running));
@@ -449,13 +449,13 @@ fn retry_with_a_limit_waits_for_a_better_worker_unless_it_holds_back_its_key() {
             failed_on(&["a"])(ready);
             ready.limit.clone_from(&limit);
         });
-        scheduler.add(3..3 + later_tasks, |ready| ready.limit.clone_from(&limit));
-        assert_eq!(scheduler.step(), expected, "limit {max_running}, {later_tasks} later tasks");
+        scheduler.add(3..3 + later_jobs, |ready| ready.limit.clone_from(&limit));
+        assert_eq!(scheduler.step(), expected, "limit {max_running}, {later_jobs} later tasks");
     }
 }
 
 #[test]
-fn suspect_returns_to_its_idle_worker_instead_of_joining_other_tasks() {
+fn suspect_returns_to_its_idle_worker_instead_of_joining_other_jobs() {
     let mut scheduler = scheduler(&[("a", 9), ("b", 9)], 0);
     scheduler.add([1], failed_on(&["a"]));
     assert_eq!(scheduler.step(), "1b");
@@ -482,13 +482,13 @@ fn worker_prefetches_only_when_no_other_worker_has_a_free_slot() {
 }
 
 #[test]
-fn large_tasks_are_prefetched_in_order_up_to_the_limit_on_downloads() {
+fn large_jobs_are_prefetched_in_order_up_to_the_limit_on_downloads() {
     for (bytes, expected) in [(20_000, 5), (400_000, 3)] {
         let mut scheduler = scheduler(&[("a", 1)], 0);
         let head = WorkerHead { capacity: 1, prefetch: 4, ..WorkerHead::default() };
         scheduler.on_worker_read("a", Some(head), &mut Vec::new());
         scheduler.add(1..=9, |ready| ready.payload = vec![0; bytes].into());
-        let assigned: Vec<_> = scheduler.assignments().into_iter().map(|(task, ..)| task).collect();
+        let assigned: Vec<_> = scheduler.assignments().into_iter().map(|(job, ..)| job).collect();
         assert_eq!(assigned, Vec::from_iter(1..=expected), "{bytes} bytes");
     }
 }

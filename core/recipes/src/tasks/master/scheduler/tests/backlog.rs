@@ -3,11 +3,11 @@
 use super::*;
 
 #[test]
-fn later_tasks_do_not_keep_earlier_ones_out_of_the_cache() {
+fn later_jobs_do_not_keep_earlier_ones_out_of_the_cache() {
     let payload = Bytes::from(vec![0; READY_BYTES / 100]);
     let mut scheduler = scheduler(&[("a", 10)], 0);
     let mut batches = Vec::new();
-    // Tasks arrive faster than they are assigned, so the cache is soon full.
+    // Jobs arrive faster than they are assigned, so the cache is soon full.
     for round in 0..40 {
         scheduler.is_paused = true;
         for n in 20 * round..20 * (round + 1) {
@@ -18,7 +18,7 @@ fn later_tasks_do_not_keep_earlier_ones_out_of_the_cache() {
         while assigned < 10
             && let Some(ready) = take_next(&mut scheduler.backlog, scheduler.now)
         {
-            scheduler.backlog.remove(&ready.task);
+            scheduler.backlog.remove(&ready.job);
             assigned += 1;
         }
         batches.push(assigned);
@@ -27,7 +27,7 @@ fn later_tasks_do_not_keep_earlier_ones_out_of_the_cache() {
 }
 
 #[test]
-fn declined_task_is_promoted_although_the_master_keeps_reconnecting() {
+fn declined_job_is_promoted_although_the_master_keeps_reconnecting() {
     let mut scheduler = Scheduler::new(Instant::now());
     let mut order = Vec::new();
     let delay = Duration::from_millis(100);
@@ -35,7 +35,7 @@ fn declined_task_is_promoted_although_the_master_keeps_reconnecting() {
         let mut scan = QueueSnapshot { backlog: listed(1..=40), ..QueueSnapshot::default() };
         scan.workers.insert("a".to_owned(), (1, head(10)));
         scheduler = Scheduler::from_scan(scan, &scheduler, scheduler.now, &mut Vec::new());
-        let edit = |ready: &mut Ready| match ready.task.sequence() {
+        let edit = |ready: &mut Ready| match ready.job.sequence() {
             1 => {
                 ready.waited = Duration::from_secs(60);
                 ready.due_in = delay;
@@ -53,8 +53,8 @@ fn declined_task_is_promoted_although_the_master_keeps_reconnecting() {
     assert_eq!(order.iter().position(|n| *n == 1), Some(16));
 }
 
-/// Lets the scheduler plan until it has assigned `count` tasks, and returns how often it had to
-/// wait for reads. `edit` describes the tasks that it reads.
+/// Lets the scheduler plan until it has assigned `count` jobs, and returns how often it had to
+/// wait for reads. `edit` describes the jobs that it reads.
 fn round_trips_to_assign(
     scheduler: &mut Scheduler,
     count: usize,
@@ -65,11 +65,11 @@ fn round_trips_to_assign(
         for action in scheduler.plan_with_fast_downloads() {
             match action {
                 Action::Assign { .. } => assigned += 1,
-                Action::Fetch(tasks) => {
-                    for (task, generation) in tasks {
-                        let mut item = ready(task.sequence() as u32, generation);
+                Action::Fetch(jobs) => {
+                    for (job, generation) in jobs {
+                        let mut item = ready(job.sequence() as u32, generation);
                         edit(&mut item);
-                        scheduler.on_task_read(&task, generation, Some(item));
+                        scheduler.on_job_read(&job, generation, Some(item));
                     }
                 }
                 other => panic!("{other:?}"),
@@ -83,7 +83,7 @@ fn round_trips_to_assign(
 }
 
 #[test]
-fn due_tasks_are_read_together_although_later_tasks_fill_the_cache() {
+fn due_jobs_are_read_together_although_later_jobs_fill_the_cache() {
     let mut scheduler = scheduler(&[("a", 200)], 0);
     let delay = Duration::from_secs(1);
     scheduler.add(1..=200, |ready| ready.due_in = delay);
@@ -116,7 +116,7 @@ fn payloads_are_read_ahead_in_the_order_of_turns() {
     for limit in [None, Some(super::limits::running("api", 1_000))] {
         let edit = |ready: &mut Ready| {
             ready.payload = payload.clone();
-            ready.head.options.fairness_key = (ready.task.sequence() / 250).to_string();
+            ready.head.options.fairness_key = (ready.job.sequence() / 250).to_string();
             ready.limit.clone_from(&limit);
         };
         let mut scheduler = scheduler(&[("a", 1_000)], 0);
@@ -131,7 +131,7 @@ fn records_larger_than_the_cache_are_read() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     let huge = Bytes::from(vec![0; 2 * READY_BYTES]);
     let edit = |ready: &mut Ready| {
-        if ready.task != task(1) {
+        if ready.job != job(1) {
             ready.payload = huge.clone();
         }
     };

@@ -1,4 +1,4 @@
-//! Tests of the records of tasks that wait for other tasks.
+//! Tests of the records of jobs that wait for other jobs.
 
 use super::*;
 use crate::tasks::record::compact::CompactId;
@@ -6,10 +6,10 @@ use crate::tasks::record::links::Links;
 
 fn after_first(ready: &mut Ready) {
     ready.head.options.links =
-        Links::new(Vec::new(), CompactId::of(&task(1)).into_iter().collect(), "");
+        Links::new(Vec::new(), CompactId::of(&job(1)).into_iter().collect(), "");
 }
 
-/// Returns a scheduler in which task 1 is assigned, and task 2 waits for it.
+/// Returns a scheduler in which job 1 is assigned, and job 2 waits for it.
 fn with_dependent(edit: impl Fn(&mut Ready)) -> Scheduler {
     let head = WorkerHead { capacity: 2, ..WorkerHead::default() };
     let mut scheduler = scheduler(&[("a", 2)], 1);
@@ -24,7 +24,7 @@ fn with_dependent(edit: impl Fn(&mut Ready)) -> Scheduler {
 }
 
 fn finish_first(scheduler: &mut Scheduler) {
-    scheduler.on_event(QueueNode::Result(task(1)), EventKind::Created, &mut Vec::new());
+    scheduler.on_event(QueueNode::Result(job(1)), EventKind::Created, &mut Vec::new());
 }
 
 #[test]
@@ -51,7 +51,7 @@ fn large_dependent_is_read_again() {
 #[test]
 fn dependent_that_has_changed_is_read_again() {
     let mut scheduler = with_dependent(|ready| ready.payload = "old".into());
-    scheduler.on_event(QueueNode::Task(task(2)), EventKind::DataChanged, &mut Vec::new());
+    scheduler.on_event(QueueNode::Job(job(2)), EventKind::DataChanged, &mut Vec::new());
     finish_first(&mut scheduler);
     scheduler.fetch_all(after_first);
     assert_eq!(scheduler.assignments().remove(0).2.payload, "p");

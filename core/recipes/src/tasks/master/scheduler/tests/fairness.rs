@@ -8,7 +8,7 @@ use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::needs::Needs;
 use crate::tasks::record::{Cause, LastFailure};
 
-/// A scheduler whose only worker runs the functions `f` and `g`, and the key of each of its tasks.
+/// A scheduler whose only worker runs the tasks `f` and `g`, and the key of each of its jobs.
 struct Shop {
     scheduler: Scheduler,
     keys: Vec<char>,
@@ -24,16 +24,16 @@ impl Shop {
         Shop { scheduler, keys: Vec::new(), limit: None }
     }
 
-    /// Submits one task for each of `keys`, in which `-` stands for none.
-    fn submit(&mut self, function: &str, keys: &str) {
-        self.submit_with(function, keys, |_| {});
+    /// Submits one job for each of `keys`, in which `-` stands for none.
+    fn submit(&mut self, task: &str, keys: &str) {
+        self.submit_with(task, keys, |_| {});
     }
 
-    fn submit_with(&mut self, function: &str, keys: &str, edit: impl Fn(&mut TaskHead)) {
+    fn submit_with(&mut self, task: &str, keys: &str, edit: impl Fn(&mut JobHead)) {
         self.scheduler.is_paused = true;
         for key in keys.chars() {
             self.scheduler.submit(self.keys.len() as u32, |ready| {
-                ready.head.options.needs = Needs::new(function, &[]);
+                ready.head.options.needs = Needs::new(task, &[]);
                 ready.head.options.fairness_key = key.to_string().replace('-', "");
                 ready.head.options.key_limit.clone_from(&self.limit);
                 ready.limit.clone_from(&self.limit);
@@ -44,7 +44,7 @@ impl Shop {
         self.scheduler.is_paused = false;
     }
 
-    /// Runs at least `count` tasks, and returns their keys in the order of their assignments.
+    /// Runs at least `count` jobs, and returns their keys in the order of their assignments.
     fn run(&mut self, count: usize) -> String {
         let mut keys = String::new();
         let out = &mut Vec::new();
@@ -52,10 +52,10 @@ impl Shop {
             let assignments = self.scheduler.assignments();
             assert!(!assignments.is_empty(), "a slot stays idle after {keys}");
             for (number, worker, ready) in assignments {
-                let task = ready.task.clone();
+                let job = ready.job.clone();
                 self.scheduler.on_assign_reply(&worker, ready, None, out);
-                let assignment = QueueNode::Assignment(worker, task.clone());
-                self.scheduler.on_event(QueueNode::Result(task), EventKind::Created, out);
+                let assignment = QueueNode::Assignment(worker, job.clone());
+                self.scheduler.on_event(QueueNode::Result(job), EventKind::Created, out);
                 self.scheduler.on_event(assignment, EventKind::Deleted, out);
                 keys.push(self.keys[number as usize]);
             }
@@ -65,7 +65,7 @@ impl Shop {
 }
 
 #[test]
-fn keys_take_turns_with_each_other_and_with_the_tasks_without_one() {
+fn keys_take_turns_with_each_other_and_with_the_jobs_without_one() {
     for capacity in [1, 9] {
         let mut shop = Shop::new(capacity);
         shop.submit("f", "---aaaabb");
@@ -74,7 +74,7 @@ fn keys_take_turns_with_each_other_and_with_the_tasks_without_one() {
 }
 
 #[test]
-fn keys_take_turns_across_functions() {
+fn keys_take_turns_across_tasks() {
     let mut shop = Shop::new(1);
     shop.submit("f", "aaabbb");
     shop.submit("g", "ccc");
@@ -93,7 +93,7 @@ fn new_key_waits_for_one_round_and_gets_no_credit_for_the_past() {
 }
 
 #[test]
-fn tasks_of_other_workers_do_not_use_the_turn_of_tasks_without_a_key() {
+fn jobs_of_other_workers_do_not_use_the_turn_of_jobs_without_a_key() {
     let mut shop = Shop::new(1);
     let head =
         WorkerHead { capacity: 1, abilities: vec!["h()".to_owned()], ..WorkerHead::default() };
@@ -123,13 +123,13 @@ fn retry_under_a_shared_limit_gives_no_credit_to_a_new_key() {
 }
 
 #[test]
-fn cancelled_tasks_use_no_turns() {
+fn cancelled_jobs_use_no_turns() {
     for limit in [None, Some(running("api", 1))] {
         for cancelled in [[6, 7, 8], [8, 7, 6], [7, 8, 9], [9, 10, 11]] {
             let mut shop = Shop { limit: limit.clone(), ..Shop::new(1) };
             shop.submit("f", "aaaaaabbbbbb");
             for number in &cancelled {
-                shop.scheduler.backlog.remove(&task(*number));
+                shop.scheduler.backlog.remove(&job(*number));
             }
             shop.submit("f", "b");
             assert_eq!(shop.run(10), "ababababaa", "without {cancelled:?}");
@@ -150,7 +150,7 @@ fn key_that_has_waited_for_its_limit_does_not_shut_out_the_others() {
 }
 
 #[test]
-fn urgent_tasks_do_not_use_the_turn_of_a_lower_priority() {
+fn urgent_jobs_do_not_use_the_turn_of_a_lower_priority() {
     let mut shop = Shop::new(1);
     shop.submit("f", "bbb---");
     let pairs = (0..4).map(|_| {
@@ -161,11 +161,11 @@ fn urgent_tasks_do_not_use_the_turn_of_a_lower_priority() {
 }
 
 #[test]
-fn returned_task_does_not_wait_behind_the_backlog_of_its_key() {
+fn returned_job_does_not_wait_behind_the_backlog_of_its_key() {
     let mut shop = Shop::new(1);
     shop.submit("f", "aaa");
     assert_eq!(shop.scheduler.step(), "0w");
-    let assignment = QueueNode::Assignment("w".to_owned(), task(0));
+    let assignment = QueueNode::Assignment("w".to_owned(), job(0));
     shop.scheduler.on_event(assignment, EventKind::Deleted, &mut Vec::new());
     shop.scheduler.add([0], |ready| {
         ready.head.options.needs = Needs::new("f", &[]);
@@ -186,7 +186,7 @@ fn retried_dead_letters_take_turns() {
     assert_eq!(shop.run(5), "ababa");
 }
 
-/// Returns a shop in which tasks 0 to 3 of `f` and task 4 of `g` share a limit, beside four tasks
+/// Returns a shop in which jobs 0 to 3 of `f` and job 4 of `g` share a limit, beside four jobs
 /// with a fairness key.
 fn shop_with_shared_limit(max_running: u32) -> Shop {
     let mut shop = Shop::new(1);
@@ -200,12 +200,12 @@ fn shop_with_shared_limit(max_running: u32) -> Shop {
 }
 
 #[test]
-fn tasks_that_share_a_limit_of_one_start_by_age_beside_fair_tasks() {
+fn jobs_that_share_a_limit_of_one_start_by_age_beside_fair_jobs() {
     assert_eq!(shop_with_shared_limit(1).run(9), "01a23a4aa");
 }
 
 #[test]
-fn functions_that_share_a_wider_limit_keep_their_turns() {
+fn tasks_that_share_a_wider_limit_keep_their_turns() {
     assert_eq!(shop_with_shared_limit(2).run(9), "04a1a2a3a");
 }
 
@@ -214,7 +214,7 @@ fn evicted_predecessor_is_read_although_it_is_not_next_in_its_lane() {
     let mut scheduler = Shop::new(1).scheduler;
     let payload = Bytes::from(vec![0; READY_BYTES / 20]);
     let describe = |ready: &mut Ready| {
-        let number = ready.task.sequence();
+        let number = ready.job.sequence();
         ready.payload = payload.clone();
         ready.head.options.needs = Needs::new(if number == 101 { "g" } else { "f" }, &[]);
         match number {
@@ -230,16 +230,16 @@ fn evicted_predecessor_is_read_although_it_is_not_next_in_its_lane() {
         for action in scheduler.planned() {
             match action {
                 Action::Assign { ready, .. } => {
-                    let number = ready.task.sequence() as u32;
+                    let number = ready.job.sequence() as u32;
                     scheduler.on_assign_reply("w", ready, None, &mut Vec::new());
                     scheduler.complete("w", number);
                     order.push(number);
                 }
-                Action::Fetch(tasks) => {
-                    for (task, generation) in tasks {
-                        let mut record = ready(task.sequence() as u32, generation);
+                Action::Fetch(jobs) => {
+                    for (job, generation) in jobs {
+                        let mut record = ready(job.sequence() as u32, generation);
                         describe(&mut record);
-                        scheduler.on_task_read(&task, generation, Some(record));
+                        scheduler.on_job_read(&job, generation, Some(record));
                     }
                 }
                 other => panic!("{other:?}"),

@@ -1,19 +1,19 @@
-//! Tests of paused and limited functions.
+//! Tests of paused and limited tasks.
 
 use std::sync::Arc;
 
 use super::*;
 use crate::tasks::master::limiter::WriteKind;
 use crate::tasks::model::offers::REPORT_DELAY;
-use crate::tasks::record::function_control::{FunctionControl, FunctionLimit};
 use crate::tasks::record::key_limit::KeyLimit;
 use crate::tasks::record::needs::Needs;
+use crate::tasks::record::task_control::{TaskControl, TaskLimit};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
-fn of(function: &str) -> impl Fn(&mut Ready) {
+fn of(task: &str) -> impl Fn(&mut Ready) {
     |ready| {
-        ready.head.options.needs = Needs::new(function, &[]);
+        ready.head.options.needs = Needs::new(task, &[]);
         ready.head.options.timeouts.start_to_close_ms = 0;
     }
 }
@@ -23,23 +23,23 @@ fn worker() -> WorkerHead {
     WorkerHead { capacity: 9, abilities, ..WorkerHead::default() }
 }
 
-fn scheduler_with_functions() -> Scheduler {
+fn scheduler_with_tasks() -> Scheduler {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     scheduler.on_worker_read("a", Some(worker()), &mut Vec::new());
     scheduler
 }
 
-fn controls(is_paused: bool, limit: FunctionLimit) -> Controls {
-    [("hook".to_owned(), FunctionControl::new(is_paused, limit))].into()
+fn controls(is_paused: bool, limit: TaskLimit) -> Controls {
+    [("hook".to_owned(), TaskControl::new(is_paused, limit))].into()
 }
 
 impl Scheduler {
     fn announce_change(&mut self) {
-        self.on_event(QueueNode::Function("hook".into()), EventKind::Created, &mut Vec::new());
+        self.on_event(QueueNode::Control("hook".into()), EventKind::Created, &mut Vec::new());
     }
 
-    /// Changes the control of `hook`, and fetches the tasks that were evicted meanwhile.
-    fn control(&mut self, is_paused: bool, limit: FunctionLimit) {
+    /// Changes the control of `hook`, and fetches the jobs that were evicted meanwhile.
+    fn control(&mut self, is_paused: bool, limit: TaskLimit) {
         self.announce_change();
         assert_eq!(self.planned(), [Action::ReadControls]);
         self.on_controls_read(controls(is_paused, limit));
@@ -50,9 +50,9 @@ impl Scheduler {
 }
 
 #[test]
-fn paused_function_leaves_the_lanes_and_the_workers_to_others() {
-    let mut scheduler = scheduler_with_functions();
-    scheduler.control(true, FunctionLimit::new());
+fn paused_task_leaves_the_lanes_and_the_workers_to_others() {
+    let mut scheduler = scheduler_with_tasks();
+    scheduler.control(true, TaskLimit::new());
     scheduler.add(1..=1_000, of("hook"));
     scheduler.add([1_001], of("mail"));
     assert_eq!(scheduler.step(), "1001a");
@@ -61,13 +61,13 @@ fn paused_function_leaves_the_lanes_and_the_workers_to_others() {
         0,
         "paused tasks should cost nothing per pass"
     );
-    scheduler.control(false, FunctionLimit::new().max_running(2));
+    scheduler.control(false, TaskLimit::new().max_running(2));
     assert_eq!(scheduler.step(), "1a 2a");
 }
 
 #[test]
-fn function_is_held_until_its_latest_change_has_been_read() {
-    let mut scheduler = scheduler_with_functions();
+fn task_is_held_until_its_latest_change_has_been_read() {
+    let mut scheduler = scheduler_with_tasks();
     scheduler.announce_change();
     assert_eq!(scheduler.planned(), [Action::ReadControls]);
     scheduler.announce_change();
@@ -79,20 +79,20 @@ fn function_is_held_until_its_latest_change_has_been_read() {
 }
 
 #[test]
-fn new_limit_counts_running_tasks_and_assignments_in_flight() {
-    let mut scheduler = scheduler_with_functions();
+fn new_limit_counts_running_jobs_and_assignments_in_flight() {
+    let mut scheduler = scheduler_with_tasks();
     scheduler.add([1], of("hook"));
     assert_eq!(scheduler.step(), "1a");
     scheduler.add([2], of("hook"));
     let (_, worker, in_flight) = scheduler.assignments().remove(0);
     scheduler.add(3..=5, of("hook"));
-    scheduler.control(false, FunctionLimit::new().max_running(2));
+    scheduler.control(false, TaskLimit::new().max_running(2));
     assert_eq!(scheduler.step(), "");
-    scheduler.on_assign_reply(&worker, in_flight, Some(AssignFailure::TaskGone), &mut Vec::new());
+    scheduler.on_assign_reply(&worker, in_flight, Some(AssignFailure::JobGone), &mut Vec::new());
     assert_eq!(scheduler.step(), "3a");
     scheduler.complete("a", 1);
     assert_eq!(scheduler.step(), "4a");
-    // The handler of a cancelled task may still be running.
+    // The handler of a cancelled job may still be running.
     scheduler.delete_assignment(3);
     assert_eq!(scheduler.step(), "");
     scheduler.wait(REPORT_DELAY);
@@ -100,15 +100,15 @@ fn new_limit_counts_running_tasks_and_assignments_in_flight() {
 }
 
 #[test]
-fn task_obeys_its_own_limit_and_that_of_its_function() {
-    let mut scheduler = scheduler_with_functions();
-    scheduler.control(false, FunctionLimit::new().max_starts(2, MINUTE));
-    for (tasks, key) in [(1..=2, "x"), (3..=3, "y"), (4..=4, "z")] {
+fn job_obeys_its_own_limit_and_that_of_its_task() {
+    let mut scheduler = scheduler_with_tasks();
+    scheduler.control(false, TaskLimit::new().max_starts(2, MINUTE));
+    for (jobs, key) in [(1..=2, "x"), (3..=3, "y"), (4..=4, "z")] {
         let key = key.to_owned();
         let max_starts = 1;
         let period_ms = 1_000;
         let limit = Arc::new(KeyLimit { key, max_running: 0, max_starts, period_ms });
-        scheduler.add(tasks, |ready| {
+        scheduler.add(jobs, |ready| {
             of("hook")(ready);
             ready.limit = Some(Arc::clone(&limit));
         });
@@ -117,7 +117,7 @@ fn task_obeys_its_own_limit_and_that_of_its_function() {
         Action::Assign { ready, windows, .. } => {
             let windows: Vec<_> =
                 windows.into_iter().map(|write| (write.kind, write.record.key)).collect();
-            Some((ready.task.sequence(), windows))
+            Some((ready.job.sequence(), windows))
         }
         _ => None,
     };

@@ -31,7 +31,7 @@ fn with(limit: &Arc<KeyLimit>) -> impl Fn(&mut Ready) {
 impl Scheduler {
     /// Deletes an assignment of worker `a` without a result.
     pub(super) fn delete_assignment(&mut self, n: u32) {
-        let assignment = QueueNode::Assignment("a".into(), task(n));
+        let assignment = QueueNode::Assignment("a".into(), job(n));
         self.on_event(assignment, EventKind::Deleted, &mut Vec::new());
     }
 
@@ -41,7 +41,7 @@ impl Scheduler {
         self.on_worker_read("a", Some(head), &mut Vec::new());
     }
 
-    /// Assigns and completes tasks on worker `a` until none is left, and returns their order.
+    /// Assigns and completes jobs on worker `a` until none is left, and returns their order.
     fn run_all(&mut self) -> Vec<u32> {
         let mut order = Vec::new();
         loop {
@@ -64,7 +64,7 @@ fn successor(record: WindowRecord, unstarted: &[u32], before: Option<&Scheduler>
     let terms = AssignmentTerms { is_offer: true, key_limit, ..AssignmentTerms::default() };
     let offer = |n: &u32| ListedAssignment {
         worker: "a".to_owned(),
-        task: task(*n),
+        job: job(*n),
         found: Some(FoundAssignment { terms: terms.clone(), ..found() }),
     };
     let head = WorkerHead { capacity: 9, ..WorkerHead::default() };
@@ -84,7 +84,7 @@ fn record(starts: &[(u64, u32)], offers: u32) -> WindowRecord {
 }
 
 #[test]
-fn blocked_key_leaves_the_lanes_and_the_workers_to_other_tasks() {
+fn blocked_key_leaves_the_lanes_and_the_workers_to_other_jobs() {
     let mut scheduler = scheduler(&[("a", 4)], 0);
     scheduler.add(1..=1_000, with(&running("blocked", 2)));
     scheduler.add([1_001], with(&running("other", 2)));
@@ -102,12 +102,12 @@ fn blocked_key_leaves_the_lanes_and_the_workers_to_other_tasks() {
 }
 
 #[test]
-fn tasks_of_a_key_run_by_priority_and_then_by_age() {
+fn jobs_of_a_key_run_by_priority_and_then_by_age() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     let limit = running("k", 1);
     scheduler.add(1..=6, |ready| {
         with(&limit)(ready);
-        ready.head.options.priority = i32::from(ready.task.sequence() % 3 == 0);
+        ready.head.options.priority = i32::from(ready.job.sequence() % 3 == 0);
     });
     assert_eq!(scheduler.run_all(), [3, 6, 1, 2, 4, 5]);
 }
@@ -118,14 +118,14 @@ fn promotion_keeps_the_order_of_a_key() {
     let limit = running("k", 1);
     scheduler.add(1..=40, |ready| {
         with(&limit)(ready);
-        ready.waited = Duration::from_millis(u64::from(ready.task.sequence() == 30));
+        ready.waited = Duration::from_millis(u64::from(ready.job.sequence() == 30));
     });
     scheduler.wait(MINUTE);
     assert_eq!(scheduler.run_all(), Vec::from_iter(1..=40_u32));
 }
 
 #[test]
-fn low_priority_task_of_a_busy_key_is_promoted() {
+fn low_priority_job_of_a_busy_key_is_promoted() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     let limit = running("k", 1);
     scheduler.add([1], with(&limit));
@@ -138,7 +138,7 @@ fn low_priority_task_of_a_busy_key_is_promoted() {
 }
 
 #[test]
-fn each_task_is_checked_against_its_own_limit() {
+fn each_job_is_checked_against_its_own_limit() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     for (n, max_running) in [(1, 3), (2, 1), (3, 3), (4, 3), (5, 3)] {
         scheduler.add([n], with(&running("k", max_running)));
@@ -149,7 +149,7 @@ fn each_task_is_checked_against_its_own_limit() {
 }
 
 #[test]
-fn key_is_shared_by_tasks_with_different_needs() {
+fn key_is_shared_by_jobs_with_different_needs() {
     let mut scheduler = scheduler(&[("a", 0)], 0);
     let limit = running("k", 1);
     let head = WorkerHead { capacity: 9, abilities: vec!["gpu".into()], ..WorkerHead::default() };
@@ -159,18 +159,18 @@ fn key_is_shared_by_tasks_with_different_needs() {
             with(&limit)(ready);
             ready.head.options.needs =
                 needs.iter().map(|need| (*need).to_owned()).collect::<Vec<_>>().into();
-            // The payload of a delayed task must be fetched again.
+            // The payload of a delayed job must be fetched again.
             ready.due_in = if n == 2 { SECOND } else { Duration::ZERO };
         });
     }
     scheduler.wait(SECOND);
-    let [Action::Fetch(tasks)] = &scheduler.planned()[..] else {
+    let [Action::Fetch(jobs)] = &scheduler.planned()[..] else {
         panic!("task 3 should wait for the payload of task 2");
     };
-    let [(task, generation)] = &tasks[..] else { panic!("{tasks:?}") };
+    let [(job, generation)] = &jobs[..] else { panic!("{jobs:?}") };
     let mut fetched = ready(2, *generation);
     with(&limit)(&mut fetched);
-    scheduler.on_task_read(task, *generation, Some(fetched));
+    scheduler.on_job_read(job, *generation, Some(fetched));
     assert_eq!(scheduler.step(), "2a");
     scheduler.complete("a", 2);
     assert_eq!(scheduler.run_all(), [3, 4]);
@@ -193,7 +193,7 @@ fn isolated_attempt_keeps_the_last_place_of_its_key() {
 }
 
 #[test]
-fn failed_task_frees_its_slot_at_once() {
+fn failed_job_frees_its_slot_at_once() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     let limit = running("k", 1);
     scheduler.add(1..=2, with(&limit));
@@ -202,20 +202,18 @@ fn failed_task_frees_its_slot_at_once() {
     scheduler.add([1], with(&limit));
     assert_eq!(scheduler.step(), "1a");
     scheduler.delete_assignment(1);
-    scheduler.on_dead_letter_read(&task(1), &DeadHead::default());
+    scheduler.on_dead_letter_read(&job(1), &DeadHead::default());
     assert_eq!(scheduler.step(), "2a");
 }
 
 #[test]
-fn cancelled_task_keeps_its_slot_until_its_handler_returns() {
+fn cancelled_job_keeps_its_slot_until_its_handler_returns() {
     let mut scheduler = scheduler(&[("a", 9)], 0);
     scheduler.add(1..=2, with(&running("k", 1)));
     assert_eq!(scheduler.step(), "1a");
     scheduler.delete_assignment(1);
-    scheduler.on_dead_letter_read(
-        &task(1),
-        &DeadHead { cause: Cause::Cancelled, ..DeadHead::default() },
-    );
+    scheduler
+        .on_dead_letter_read(&job(1), &DeadHead { cause: Cause::Cancelled, ..DeadHead::default() });
     assert_eq!(scheduler.step(), "");
     assert_eq!(scheduler.next_timer(), Some(scheduler.now + REPORT_DELAY));
     scheduler.report_lingering(&["k"]);
@@ -234,7 +232,7 @@ fn late_start_counts_from_when_the_master_learns_of_it() {
     });
     assert_eq!(scheduler.step(), "1a");
     scheduler.wait(3 * SECOND);
-    let read = Action::ReadStarts { worker: "a".into(), tasks: vec![task(1)] };
+    let read = Action::ReadStarts { worker: "a".into(), jobs: vec![job(1)] };
     assert_eq!(scheduler.planned(), [read]);
     scheduler.on_starts_read("a", started_through(1, &[1]), &mut Vec::new());
     scheduler.wait(MINUTE - Duration::from_millis(1));
@@ -255,7 +253,7 @@ fn assignment_that_never_starts_does_not_count() {
     // The master withdraws the offer.
     scheduler.delete_assignment(1);
     scheduler.add([1], with(&limit));
-    scheduler.on_withdrawn(&task(1));
+    scheduler.on_withdrawn(&job(1));
     assert_eq!(scheduler.step(), "1a");
     // The worker returns the offer.
     scheduler.delete_assignment(1);
@@ -264,7 +262,7 @@ fn assignment_that_never_starts_does_not_count() {
         ready.head.scheduling.unstarted = true;
     });
     assert_eq!(scheduler.step(), "1a");
-    // The handler runs and gives the task back.
+    // The handler runs and gives the job back.
     scheduler.delete_assignment(1);
     scheduler.add([1], with(&limit));
     assert_eq!(scheduler.step(), "");
@@ -284,7 +282,7 @@ fn window_is_stored_with_its_offer_and_deleted_when_idle() {
     assert_eq!(scheduler.wait(10 * SECOND), write(WriteKind::Set, record(&[(50_000, 1)], 0)));
     assert_eq!(scheduler.wait(MINUTE), []);
     assert_eq!(scheduler.wait(10 * SECOND), write(WriteKind::Delete, record(&[], 0)));
-    assert!(scheduler.limiter.is_empty() && !scheduler.backlog.has_limited_tasks());
+    assert!(scheduler.limiter.is_empty() && !scheduler.backlog.has_limited_jobs());
     assert_eq!(scheduler.next_timer(), None);
 }
 

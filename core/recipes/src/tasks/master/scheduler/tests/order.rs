@@ -14,9 +14,9 @@ use self::rule::{Job, Limit, Pair, State, Worker};
 use super::limits::running;
 use super::*;
 use crate::tasks::master::backlog::Precedence;
-use crate::tasks::record::function_control::{FunctionControl, FunctionLimit};
 use crate::tasks::record::key_limit::KeyLimit;
-use crate::tasks::record::needs::{Needs, function_ability};
+use crate::tasks::record::needs::{Needs, task_ability};
+use crate::tasks::record::task_control::{TaskControl, TaskLimit};
 
 const TASKS: [&str; 3] = ["f", "g", "h"];
 const STEPS: usize = 100;
@@ -103,7 +103,7 @@ impl History {
         let head = WorkerHead {
             capacity: self.random.u32(1..=3),
             prefetch: if self.random.f32() < 0.2 { 3 } else { 0 },
-            abilities: tasks.iter().map(|task| function_ability(TASKS[*task])).collect(),
+            abilities: tasks.iter().map(|task| task_ability(TASKS[*task])).collect(),
             ..WorkerHead::default()
         };
         let room = head.capacity + head.prefetch;
@@ -154,7 +154,7 @@ impl History {
         }
         let generation = Cell::new(0);
         self.scheduler.add([job.id], |ready| {
-            assert_eq!(ready.task, task(job.id), "the other payloads should be cached");
+            assert_eq!(ready.job, super::job(job.id), "the other payloads should be cached");
             describe(&job, &self.limits, ready);
             ready.due_in = job.due - now;
             ready.waited = now.saturating_duration_since(job.since);
@@ -172,7 +172,7 @@ impl History {
     fn provide_payload(&mut self, job: &Job) {
         let mut record = ready(job.id, self.generations[&job.id]);
         describe(job, &self.limits, &mut record);
-        self.scheduler.on_task_read(&task(job.id), record.generation, Some(record));
+        self.scheduler.on_job_read(&super::job(job.id), record.generation, Some(record));
     }
 
     fn pass_time(&mut self) {
@@ -203,7 +203,10 @@ impl History {
                 self.scheduler.complete(&worker, job.id);
                 continue;
             }
-            self.notify(QueueNode::Assignment(worker.clone(), task(job.id)), EventKind::Deleted);
+            self.notify(
+                QueueNode::Assignment(worker.clone(), super::job(job.id)),
+                EventKind::Deleted,
+            );
             if self.random.bool() {
                 job.failed_on = Some(worker);
                 job.has_crashed |= self.random.f32() < 0.3;
@@ -215,8 +218,8 @@ impl History {
     /// Pauses or limits one task, or none, and frees the others.
     fn change_controls(&mut self) {
         let name = TASKS[self.random.usize(..TASKS.len())].to_owned();
-        let limit = FunctionLimit::new().max_running(self.random.u32(..3));
-        self.controls = [(name, FunctionControl::new(self.random.f32() < 0.3, limit))].into();
+        let limit = TaskLimit::new().max_running(self.random.u32(..3));
+        self.controls = [(name, TaskControl::new(self.random.f32() < 0.3, limit))].into();
         self.scheduler.on_controls_read(self.controls.clone());
         self.scheduler.is_paused = true;
         self.scheduler.planned();
@@ -231,7 +234,7 @@ impl History {
         self.delayed.retain(|job| job.id != id);
         self.state.remove(id);
         if self.random.bool() {
-            self.notify(QueueNode::Task(task(id)), EventKind::Deleted);
+            self.notify(QueueNode::Job(super::job(id)), EventKind::Deleted);
         } else {
             let replacement = self.random_job(id);
             self.enqueue(replacement);
@@ -240,7 +243,7 @@ impl History {
 
     /// Copies the room of each limit from the limiter, which has its own tests.
     fn read_limits(&mut self) {
-        let Scheduler { limiter, functions, .. } = &self.scheduler;
+        let Scheduler { limiter, tasks, .. } = &self.scheduler;
         let read = |limit: &Arc<KeyLimit>| Limit {
             key: limit.key.clone(),
             max_running: limit.max_running,
@@ -251,12 +254,12 @@ impl History {
             if self.is_paused || self.controls.get(name).is_some_and(|task| task.is_paused()) {
                 return 0;
             }
-            functions.limit(name).map_or(u32::MAX, |limit| limiter.room(limit))
+            tasks.limit(name).map_or(u32::MAX, |limit| limiter.room(limit))
         };
         self.state.task_room = TASKS.map(task_room).to_vec();
     }
 
-    /// Returns the job on whose turn or promotion `worker` has received a task, and whether it is a
+    /// Returns the job on whose turn or promotion `worker` has received a job, and whether it is a
     /// promotion. Returns `None` if no free slot chooses as the scheduler claims.
     fn choice(&self, worker: &Worker, precedence: Precedence) -> Option<(&Job, bool)> {
         let (younger, is_promotion) = match precedence {
@@ -266,7 +269,7 @@ impl History {
         };
         let free = self.state.workers.iter().filter(|worker| worker.room > 0);
         free.flat_map(|worker| self.state.considered(worker))
-            .find(|choice| task(choice.0.id) == younger.expand() && choice.1 == is_promotion)
+            .find(|choice| super::job(choice.0.id) == younger.expand() && choice.1 == is_promotion)
     }
 
     fn compare_assignments(&mut self) {
@@ -277,7 +280,7 @@ impl History {
             let Action::Assign { worker: name, ready, precedence, .. } = action else { continue };
             let worker: usize = name.parse().expect("a worker's ID is its position");
             let state = &self.state;
-            let id = &ready.task;
+            let id = &ready.job;
 
             let Some((chosen, is_promotion)) = self.choice(&state.workers[worker], precedence)
             else {
@@ -285,7 +288,8 @@ impl History {
             };
             let expected = state.first_of_key(chosen).clone();
             assert!(
-                task(expected.id) == *id && state.can_start(&expected, &state.workers[worker]),
+                super::job(expected.id) == *id
+                    && state.can_start(&expected, &state.workers[worker]),
                 "seed {seed}: {name} got {id} instead of {expected:?} in {state:?}"
             );
 

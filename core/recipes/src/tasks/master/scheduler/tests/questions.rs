@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// A list of pairs. Each pair holds a task number and one or more worker IDs, joined into one
+/// A list of pairs. Each pair holds a job number and one or more worker IDs, joined into one
 /// string.
 type Pairs = Vec<(u64, String)>;
 
@@ -18,10 +18,10 @@ impl Scheduler {
             match action {
                 Action::Emit(MasterEvent::Asked(question)) => {
                     let free = question.workers.iter().map(|item| item.worker.as_str());
-                    asked.push((question.task.sequence(), free.collect()));
+                    asked.push((question.job.sequence(), free.collect()));
                 }
                 Action::Assign { worker, ready, .. } => {
-                    assigned.push((ready.task.sequence(), worker))
+                    assigned.push((ready.job.sequence(), worker))
                 }
                 other => panic!("{other:?}"),
             }
@@ -31,18 +31,18 @@ impl Scheduler {
 }
 
 #[test]
-fn without_strategy_application_is_asked_one_task_at_a_time() {
+fn without_strategy_application_is_asked_one_job_at_a_time() {
     let mut scheduler = scheduler(&[("a", 1), ("b", 9)], 2);
     let pair = |n, free: &str| vec![(n, free.to_owned())];
     assert_eq!(scheduler.plan_questions(), (pair(1, "ab"), vec![]));
     assert_eq!(scheduler.plan_questions(), (vec![], vec![]), "the question should not be repeated");
-    scheduler.on_answer(&task(2), Some("a".into()));
+    scheduler.on_answer(&job(2), Some("a".into()));
     assert_eq!(
         scheduler.plan_questions(),
         (vec![], vec![]),
         "an unsolicited answer should be ignored"
     );
-    scheduler.on_answer(&task(1), Some("a".into()));
+    scheduler.on_answer(&job(1), Some("a".into()));
     assert_eq!(scheduler.plan_questions(), (pair(2, "b"), pair(1, "a")));
 }
 
@@ -52,21 +52,21 @@ fn stale_answer_causes_a_new_question() {
     let pair = |n, free: &str| vec![(n, free.to_owned())];
     assert_eq!(scheduler.plan_questions().0, pair(1, "ab"));
     scheduler.on_event(QueueNode::Worker("a".into()), EventKind::Deleted, &mut Vec::new());
-    scheduler.on_answer(&task(1), Some("a".into()));
+    scheduler.on_answer(&job(1), Some("a".into()));
     assert_eq!(scheduler.plan_questions(), (pair(1, "b"), vec![]));
-    // Deleting the task also discards its question.
-    scheduler.on_event(QueueNode::Task(task(1)), EventKind::Deleted, &mut Vec::new());
-    scheduler.on_answer(&task(1), Some("b".into()));
+    // Deleting the job also discards its question.
+    scheduler.on_event(QueueNode::Job(job(1)), EventKind::Deleted, &mut Vec::new());
+    scheduler.on_answer(&job(1), Some("b".into()));
     assert_eq!(scheduler.plan_questions(), (vec![], vec![]));
     assert_eq!(format!("{:?}", scheduler.requests), format!("{:?}", AssignmentRequests::default()));
 }
 
 #[test]
-fn declined_task_waits_until_workers_change() {
+fn declined_job_waits_until_workers_change() {
     for answer in [None, Some("unknown worker".to_owned())] {
         let mut scheduler = scheduler(&[("a", 9)], 1);
         assert_eq!(scheduler.plan_questions().0.len(), 1);
-        scheduler.on_answer(&task(1), answer);
+        scheduler.on_answer(&job(1), answer);
         assert_eq!(scheduler.plan_questions(), (vec![], vec![]));
         scheduler.on_worker_read("a", head(8), &mut Vec::new());
         assert_eq!(scheduler.plan_questions().0.len(), 1);

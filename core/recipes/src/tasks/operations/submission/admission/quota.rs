@@ -1,7 +1,7 @@
-//! Keeps part of a hard quota free, so that accepted tasks can finish.
+//! Keeps part of a hard quota free, so that accepted jobs can finish.
 //!
-//! Workers and masters register as znodes, and a task's record grows on its way to a result. If
-//! submitters filled the quota, no task could finish and nothing would free any room.
+//! Workers and masters register as znodes, and a job's record grows on its way to a result. If
+//! submitters filled the quota, no job could finish and nothing would free any room.
 
 use std::cmp::max_by_key;
 use std::iter::successors;
@@ -18,15 +18,15 @@ use crate::base::payload::encode;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::parent;
 use crate::tasks::layout::Layout;
-use crate::tasks::record::TaskHead;
+use crate::tasks::record::JobHead;
 use crate::tasks::record::call_receipt::receipt_of;
 
 /// The reserve is a tenth of the limit. For a small limit it is a quarter, up to this amount.
 const SMALL_RESERVE: Usage = Usage { znodes: 64, bytes: 64 << 10 };
-/// The amount by which a task is expected to grow when it finishes.
+/// The amount by which a job is expected to grow when it finishes.
 const GROWTH: Usage = Usage { znodes: 0, bytes: 512 };
-/// The growth of a task with `on_failure`, which includes that second task and its result.
-const GROWTH_WITH_FAILURE_TASK: Usage = Usage { znodes: 1, bytes: 3 * GROWTH.bytes };
+/// The growth of a job with `on_failure`, which includes that second job and its result.
+const GROWTH_WITH_FAILURE_JOB: Usage = Usage { znodes: 1, bytes: 3 * GROWTH.bytes };
 /// An upper bound on the data of an idempotence key's znode, in bytes.
 const KEY_BYTES: i64 = 96;
 /// A submitter uses one part in this many of the free room before it reads the usage again.
@@ -42,8 +42,8 @@ struct Usage {
 }
 
 impl Usage {
-    /// Returns the room that a task needs until it has finished.
-    fn of_task((head, payload): &(TaskHead, Bytes)) -> Usage {
+    /// Returns the room that a job needs until it has finished.
+    fn of_job((head, payload): &(JobHead, Bytes)) -> Usage {
         let keys = i64::from(!head.options.key.is_empty());
         let receipts = i64::from(receipt_of(&head.id).is_some());
         let record = (encode(head, b"").len() + payload.len()) as i64;
@@ -54,8 +54,8 @@ impl Usage {
         }
     }
 
-    fn growth(head: &TaskHead) -> Usage {
-        if head.options.links.on_failure().is_empty() { GROWTH } else { GROWTH_WITH_FAILURE_TASK }
+    fn growth(head: &JobHead) -> Usage {
+        if head.options.links.on_failure().is_empty() { GROWTH } else { GROWTH_WITH_FAILURE_JOB }
     }
 
     /// Parses the fields with these names in ZooKeeper's format for limits and usage.
@@ -134,8 +134,8 @@ pub(super) struct HardQuota {
     owner: String,
     limits: Usage,
     share: Usage,
-    /// The room that is left free for each waiting task. The submitter does not read the backlog,
-    /// so it assumes the largest growth among its own tasks.
+    /// The room that is left free for each waiting job. The submitter does not read the backlog,
+    /// so it assumes the largest growth among its own jobs.
     growth: Usage,
     /// The time at which the usage must be read again, even if some of the share is left.
     expires: Instant,
@@ -163,23 +163,23 @@ impl HardQuota {
         })
     }
 
-    /// Returns how many of `tasks` may be sent now, which is at least one.
+    /// Returns how many of `jobs` may be sent now, which is at least one.
     pub(super) async fn admit(
         &mut self,
         client: &Client,
         layout: &Layout,
-        tasks: impl Iterator<Item = &(TaskHead, Bytes)>,
+        jobs: impl Iterator<Item = &(JobHead, Bytes)>,
         queued_at: Instant,
     ) -> Result<usize, Error> {
-        let mut tasks = tasks.peekable();
-        let first = tasks.peek().map_or(Usage::default(), |task| Usage::of_task(task));
-        if let Some((head, _)) = tasks.peek() {
+        let mut jobs = jobs.peekable();
+        let first = jobs.peek().map_or(Usage::default(), |job| Usage::of_job(job));
+        if let Some((head, _)) = jobs.peek() {
             self.expect_growth(head);
         }
         if Instant::now() >= self.expires || !self.share.covers(first) {
             let with_root = |error: Error| error.with_path(layout.root());
             if let Some(reading) = self.latest.filter(|reading| reading.requested_at > queued_at) {
-                // That reading can only refuse the task, because its share may have been used.
+                // That reading can only refuse the job, because its share may have been used.
                 self.share_of(reading, first).map_err(with_root)?;
             }
 
@@ -192,16 +192,16 @@ impl HardQuota {
             self.renew_share(QuotaReading { used, waiting, requested_at }, first)
                 .map_err(with_root)?;
         }
-        Ok(tasks.take_while(|task| self.take_room(task)).count())
+        Ok(jobs.take_while(|job| self.take_room(job)).count())
     }
 
-    /// Takes the room for `task` from the share. Returns `false` if too little is left.
-    fn take_room(&mut self, task: &(TaskHead, Bytes)) -> bool {
-        self.expect_growth(&task.0);
-        self.share.take(Usage::of_task(task))
+    /// Takes the room for `job` from the share. Returns `false` if too little is left.
+    fn take_room(&mut self, job: &(JobHead, Bytes)) -> bool {
+        self.expect_growth(&job.0);
+        self.share.take(Usage::of_job(job))
     }
 
-    fn expect_growth(&mut self, head: &TaskHead) {
+    fn expect_growth(&mut self, head: &JobHead) {
         self.growth = max_by_key(self.growth, Usage::growth(head), |growth| growth.bytes);
     }
 
@@ -248,7 +248,7 @@ impl HardQuota {
     }
 }
 
-/// Returns the part of `limit` that is kept free however few tasks are waiting.
+/// Returns the part of `limit` that is kept free however few jobs are waiting.
 fn reserve(limit: i64, small_reserve: i64) -> i64 {
     (limit / 10).max((limit / 4).min(small_reserve))
 }
@@ -270,7 +270,7 @@ fn none_if_rejected<T>(outcome: Result<T, Error>) -> Result<Option<T>, Error> {
 mod tests {
     use super::*;
 
-    const TASK: Usage = Usage { znodes: 1, bytes: 600 };
+    const JOB: Usage = Usage { znodes: 1, bytes: 600 };
 
     fn quota(limits: &str) -> Option<HardQuota> {
         HardQuota::new("/app", limits.as_bytes())
@@ -291,11 +291,11 @@ mod tests {
     }
 
     #[test]
-    fn share_shrinks_to_one_task_before_the_reserve() {
+    fn share_shrinks_to_one_job_before_the_reserve() {
         let mut quota = quota("countHardLimit=100000").expect("a hard limit");
         let mut share = |znodes| {
             quota
-                .renew_share(reading(Usage { znodes, bytes: 0 }, znodes), TASK)
+                .renew_share(reading(Usage { znodes, bytes: 0 }, znodes), JOB)
                 .map(|()| quota.share.znodes)
         };
         assert_eq!([share(26_000), share(89_999)], [Ok(1_000), Ok(1)]);
@@ -307,10 +307,10 @@ mod tests {
     }
 
     #[test]
-    fn each_waiting_task_reserves_bytes_for_its_result() {
+    fn each_waiting_job_reserves_bytes_for_its_result() {
         let mut quota = quota("byteHardLimit=1000000").expect("a hard limit");
         let used = Usage { znodes: 0, bytes: 400_000 };
-        assert!(quota.renew_share(reading(used, 900), TASK).is_ok());
-        assert!(quota.renew_share(reading(used, 1_000), TASK).is_err());
+        assert!(quota.renew_share(reading(used, 900), JOB).is_ok());
+        assert!(quota.renew_share(reading(used, 1_000), JOB).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! The pause and the limit that an operator sets for all tasks of one function.
+//! The pause and the limit that an operator sets for all jobs of one task.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,24 +10,24 @@ use serde::{Deserialize, Serialize};
 
 use super::is_default;
 use super::key_limit::{CountedLimit, KeyLimit};
-use super::needs::function_ability;
+use super::needs::task_ability;
 use crate::base::payload::decode;
 
-/// A limit on all tasks of one function, across all workers. The default limits nothing.
+/// A limit on all jobs of one task, across all workers. The default limits nothing.
 ///
 /// ```
 /// use std::time::Duration;
 ///
-/// use pinfold_recipes::FunctionLimit;
+/// use pinfold_recipes::TaskLimit;
 ///
-/// let limit = FunctionLimit::new().max_running(5).max_starts(100, Duration::from_secs(60));
+/// let limit = TaskLimit::new().max_running(5).max_starts(100, Duration::from_secs(60));
 /// assert_eq!(limit.to_string(), "5 running and 100 starts per 60000 ms");
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
-pub struct FunctionLimit {
-    /// The maximum number of tasks that run at once. 0 means no limit.
+pub struct TaskLimit {
+    /// The maximum number of jobs that run at once. 0 means no limit.
     #[serde(skip_serializing_if = "is_default")]
     pub max_running: u32,
     /// The maximum number of attempts that start within any `period_ms`. 0 means no limit.
@@ -38,23 +38,23 @@ pub struct FunctionLimit {
     pub period_ms: u64,
 }
 
-impl FunctionLimit {
+impl TaskLimit {
     /// Returns a limit without any terms.
-    pub fn new() -> FunctionLimit {
-        FunctionLimit::default()
+    pub fn new() -> TaskLimit {
+        TaskLimit::default()
     }
 
-    /// Sets the maximum number of tasks that run at once.
+    /// Sets the maximum number of jobs that run at once.
     #[must_use]
-    pub fn max_running(self, max_running: u32) -> FunctionLimit {
-        FunctionLimit { max_running, ..self }
+    pub fn max_running(self, max_running: u32) -> TaskLimit {
+        TaskLimit { max_running, ..self }
     }
 
     /// Sets the maximum number of attempts that start within any `period`.
     #[must_use]
-    pub fn max_starts(self, max_starts: u32, period: Duration) -> FunctionLimit {
+    pub fn max_starts(self, max_starts: u32, period: Duration) -> TaskLimit {
         let period_ms = u64::try_from(period.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX);
-        FunctionLimit { max_starts, period_ms, ..self }
+        TaskLimit { max_starts, period_ms, ..self }
     }
 
     /// Returns `true` if the limit has no terms.
@@ -64,21 +64,21 @@ impl FunctionLimit {
 
     /// Checks that `max_starts` has a valid period.
     pub(crate) fn check(&self) -> Result<(), Error> {
-        if self.is_empty() { Ok(()) } else { self.for_function("").check() }
+        if self.is_empty() { Ok(()) } else { self.for_task("").check() }
     }
 
-    /// Returns the limit as one on a key. [`TaskHead::limit_keys`](super::TaskHead::limit_keys)
-    /// gives that key to every task of the function `name`.
-    fn for_function(&self, name: &str) -> KeyLimit {
-        let &FunctionLimit { max_running, max_starts, period_ms } = self;
-        KeyLimit { key: function_ability(name), max_running, max_starts, period_ms }
+    /// Returns the limit as one on a key. [`JobHead::limit_keys`](super::JobHead::limit_keys)
+    /// gives that key to every job of the task `name`.
+    fn for_task(&self, name: &str) -> KeyLimit {
+        let &TaskLimit { max_running, max_starts, period_ms } = self;
+        KeyLimit { key: task_ability(name), max_running, max_starts, period_ms }
     }
 }
 
-impl fmt::Display for FunctionLimit {
+impl fmt::Display for TaskLimit {
     /// Formats the limit as in `3 running and 10 starts per 60000 ms`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let &FunctionLimit { max_running, max_starts, period_ms } = self;
+        let &TaskLimit { max_running, max_starts, period_ms } = self;
         if self.is_empty() {
             return f.write_str("no limit");
         }
@@ -93,7 +93,7 @@ impl fmt::Display for FunctionLimit {
     }
 }
 
-/// The two settings of a function. Each has its own znode, so a write needs no read before it.
+/// The two settings of a task. Each has its own znode, so a write needs no read before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Setting {
     Paused,
@@ -104,45 +104,45 @@ pub(crate) enum Setting {
 #[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct LimitRecord {
     #[serde(flatten)]
-    pub(crate) limit: FunctionLimit,
-    /// The functions whose tasks count together, such as a task's current and former names. It is
-    /// empty if the function has the limit to itself.
+    pub(crate) limit: TaskLimit,
+    /// The tasks whose tasks count together, such as a task's current and former names. It is
+    /// empty if the task has the limit to itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) names: Vec<String>,
 }
 
-/// The pause and the limit of one function.
+/// The pause and the limit of one task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-pub struct FunctionControl {
+pub struct TaskControl {
     is_paused: bool,
-    limit: FunctionLimit,
+    limit: TaskLimit,
     /// See [`LimitRecord::names`].
     #[serde(skip)]
     names: Vec<String>,
 }
 
-impl FunctionControl {
-    pub(crate) fn new(is_paused: bool, limit: FunctionLimit) -> FunctionControl {
-        FunctionControl { is_paused, limit, names: Vec::new() }
+impl TaskControl {
+    pub(crate) fn new(is_paused: bool, limit: TaskLimit) -> TaskControl {
+        TaskControl { is_paused, limit, names: Vec::new() }
     }
 
-    /// Returns `true` if the function is paused.
+    /// Returns `true` if the task is paused.
     pub fn is_paused(&self) -> bool {
         self.is_paused
     }
 
-    /// Returns the limit of the function, which is empty if it has none.
-    pub fn limit(&self) -> FunctionLimit {
+    /// Returns the limit of the task, which is empty if it has none.
+    pub fn limit(&self) -> TaskLimit {
         self.limit
     }
 
-    /// Returns the limit of the function `name`, which has this control, as it is counted.
+    /// Returns the limit of the task `name`, which has this control, as it is counted.
     pub(crate) fn counted_limit(&self, name: &str) -> Option<CountedLimit> {
         let (first, others) =
             self.names.split_first().map_or((name, &[][..]), |(first, others)| (first, others));
         (!self.limit.is_empty()).then(|| CountedLimit {
-            limit: Arc::new(self.limit.for_function(first)),
-            other_keys: others.iter().map(|name| function_ability(name)).collect(),
+            limit: Arc::new(self.limit.for_task(first)),
+            other_keys: others.iter().map(|name| task_ability(name)).collect(),
         })
     }
 
@@ -168,7 +168,7 @@ mod tests {
 
     #[test]
     fn limit_keeps_its_stored_form() {
-        let limit = FunctionLimit { max_running: 1, max_starts: 2, period_ms: 3 };
+        let limit = TaskLimit { max_running: 1, max_starts: 2, period_ms: 3 };
         let json = r#"{"max_running":1,"max_starts":2,"period_ms":3,"names":["new","old"]}"#;
         assert_stored(&LimitRecord { limit, names: vec!["new".into(), "old".into()] }, json);
     }
