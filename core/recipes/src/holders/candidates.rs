@@ -3,9 +3,9 @@
 use super::queues::{KAZOO_SEMAPHORE_LOCK, LEASES, contender_kind};
 use super::{Kind, is_guid, split_path};
 use crate::data::partitioner::{CLAIMS, MEMBERS};
+use crate::jobs::layout::names::{OTHER_PARENTS, QUEUE_MARKS};
 use crate::lock::election::WAITING;
 use crate::lock::naming;
-use crate::tasks::layout::names::{OTHER_PARENTS, QUEUE_MARKS};
 
 /// Returns the kinds and paths of the recipes to which an ephemeral znode at `path` may belong.
 ///

@@ -47,15 +47,15 @@ mod queue {
     mod queue;
 }
 
-mod tasks {
+mod jobs {
     mod batches;
     mod cancellation;
     mod capacity;
     mod claim;
     mod clock;
+    mod controls;
     mod deployments;
     mod failures;
-    mod functions;
     mod handler;
     mod idempotence;
     mod limits;

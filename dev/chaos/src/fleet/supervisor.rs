@@ -221,7 +221,7 @@ mod tests {
     #[test]
     fn supervisor_still_logs_the_lapse_messages() {
         let sources = [
-            "core/recipes/src/tasks/worker/worker_loop/outage.rs",
+            "core/recipes/src/jobs/worker/worker_loop/outage.rs",
             "server/cli/src/work/supervisor.rs",
         ];
         for (message, source) in super::LAPSE_MESSAGES.into_iter().zip(sources) {

@@ -13,21 +13,12 @@ use crate::build::workspace;
 /// Each layered directory, with its modules from lowest to highest. A module may import only from
 /// itself and from lower layers. Unlisted modules are not checked.
 const LAYERS: &[(&str, &[&str])] = &[
-    ("core/recipes/src", &["base", "lock", "data", "queue", "tasks", "holders", "app"]),
+    ("core/recipes/src", &["base", "lock", "data", "queue", "jobs", "holders"]),
     (
-        "core/recipes/src/tasks",
+        "core/recipes/src/jobs",
         &[
-            "record",
-            "layout",
-            "model",
-            "operations",
-            "master",
-            "worker",
-            "claim",
-            "handles",
-            "runner",
-            "inspect",
-            "memory",
+            "record", "layout", "model", "declared", "read", "submit", "settle", "manage",
+            "master", "worker", "claim", "queue", "outbox", "inspect", "memory", "app",
         ],
     ),
     (

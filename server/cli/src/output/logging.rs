@@ -17,7 +17,8 @@ use super::{STDERR_IS_TERMINAL, escape, write_stderr};
 ///
 /// The client logs routine connection events at `info`, which would clutter every command. The
 /// warning about a cancelled task would only repeat what `queue cancel` was asked to do.
-const DEFAULT_FILTER: &str = "info,pinfold_client=warn,pinfold_recipes::tasks::cancellation=error";
+const DEFAULT_FILTER: &str =
+    "info,pinfold_client=warn,pinfold_recipes::jobs::manage::cancellation=error";
 
 /// Installs the global logger.
 pub(crate) fn init_logging() {

@@ -1,0 +1,338 @@
+//! Describes, lists and counts the jobs of an App through a client, in the App's terms.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use bytes::Bytes;
+use futures::future::{join, try_join3};
+use pinfold_client::Error;
+use serde::Serialize;
+
+use crate::base::bulk::window;
+use crate::base::retry::retry_on_disconnect;
+use crate::base::session::invalid_argument;
+use crate::jobs::model::job::{FoundJob, Place};
+use crate::jobs::model::selection::JobSelection;
+use crate::jobs::model::state::{JobState, STATES, Standing};
+use crate::jobs::model::waiting::{WaitReason, Workforce};
+use crate::jobs::queue::TaskQueue;
+use crate::jobs::read::metrics::counts;
+use crate::jobs::read::scan::{ListedPlace, MAX_IN_FLIGHT, Scan};
+use crate::jobs::read::status::{StateCounts, StateReader};
+use crate::jobs::record::metadata::Metadata;
+use crate::jobs::record::needs::task_ability;
+use crate::jobs::record::{Cause, JobId};
+
+/// The maximum number of jobs on a page.
+const MAX_PAGE: u16 = 1_000;
+/// The number of further jobs that a page reads ahead for each one that its filter has rejected.
+const READS_PER_REJECTION: usize = 4;
+/// The size of the records under one parent znode after which counting stops, in bytes.
+const SAMPLE_BYTES: usize = 64 << 20;
+
+/// A job in any state. Times are in milliseconds since the Unix epoch, or 0 if there is none.
+#[derive(Debug, Serialize)]
+pub struct JobView {
+    /// The payload, or `None` if the job is done and its result does not keep all of it.
+    #[serde(skip)]
+    pub payload: Option<Bytes>,
+    id: String,
+    name: String,
+    state: JobState,
+    /// The jobs that this one depends on. A result does not keep them.
+    inputs: Vec<String>,
+    /// The number of attempts that have started.
+    attempts: u32,
+    worker: String,
+    submitted_ms: i64,
+    due_ms: i64,
+    started_ms: i64,
+    finished_ms: i64,
+    /// The last failure. A result does not keep it.
+    cause: Option<Cause>,
+    reason: String,
+    error_type: String,
+    trace: String,
+    /// Why the job has not started. A page of jobs leaves it empty.
+    waits_for: String,
+    metadata: Metadata,
+}
+
+impl JobView {
+    pub(crate) fn new(found: FoundJob, standing: Standing) -> JobView {
+        let state = standing.state();
+        let attempts = standing.attempts(&found);
+        let name = found.task().to_owned();
+        let due_ms = found.due_ms().unwrap_or(0);
+        let inputs = found.dependencies().iter().map(|input| input.expand().to_string()).collect();
+
+        let FoundJob { id, head, worker, payload, ended_ms, .. } = found;
+        let cause = head.history.last_failure.as_ref().map(|last| last.cause);
+        let error_type = head.history.error_type().to_owned();
+        let (reason, trace) =
+            head.history.last_failure.map(|last| (last.reason, last.trace)).unwrap_or_default();
+
+        JobView {
+            payload: payload.and_then(|(data, bytes)| (data.len() == bytes).then_some(data)),
+            id: id.to_string(),
+            name,
+            state,
+            inputs,
+            attempts,
+            worker,
+            submitted_ms: head.history.submitted_ms,
+            due_ms,
+            started_ms: if attempts > 0 { head.history.started_ms } else { 0 },
+            finished_ms: ended_ms.unwrap_or(0),
+            cause,
+            reason,
+            error_type,
+            trace,
+            waits_for: String::new(),
+            metadata: head.options.metadata,
+        }
+    }
+
+    pub(crate) fn waiting_for(self, wait: Option<WaitReason>) -> JobView {
+        JobView { waits_for: WaitReason::obstacle(wait), ..self }
+    }
+}
+
+/// Selects a page of jobs.
+#[derive(Clone, Debug)]
+pub struct JobFilter {
+    /// The state of the jobs, or `None` for all states.
+    pub state: Option<JobState>,
+    /// The names of the jobs' tasks. An empty list selects all.
+    pub names: Vec<String>,
+    /// The last job of the previous page.
+    pub after: Option<JobId>,
+    /// Whether to list the highest ID first.
+    pub is_descending: bool,
+    /// The maximum number of jobs on the page.
+    pub limit: u32,
+}
+
+impl JobFilter {
+    /// Returns the limit, or `INVALID_ARGUMENT` if it is out of range.
+    pub(crate) fn page_len(&self) -> Result<usize, Error> {
+        let limit = self.limit as usize;
+        if !(1..=MAX_PAGE.into()).contains(&limit) {
+            let message = format!("limit is {limit}, but must be between 1 and {MAX_PAGE}");
+            return Err(invalid_argument(message));
+        }
+        Ok(limit)
+    }
+
+    /// Returns the numbers of the jobs that follow the previous page.
+    pub(crate) fn numbers(&self) -> Range<u64> {
+        match self.after.as_ref().map(JobId::sequence) {
+            None => 0..u64::MAX,
+            Some(last) if self.is_descending => 0..last,
+            Some(last) => last.saturating_add(1)..u64::MAX,
+        }
+    }
+
+    pub(crate) fn selection(&self) -> JobSelection {
+        let jobs = self.state.map_or_else(JobSelection::all, |state| JobSelection::new([state]));
+        if self.names.is_empty() { jobs } else { jobs.names(&self.names) }
+    }
+}
+
+/// The number of jobs in each state.
+#[derive(Debug, Serialize)]
+pub struct JobCounts {
+    #[serde(flatten)]
+    states: BTreeMap<JobState, u64>,
+    workers: u64,
+    is_paused: bool,
+    /// Whether some counts are extrapolated from a sample.
+    is_estimate: bool,
+}
+
+impl JobCounts {
+    /// Counts `jobs` for a queue without workers.
+    pub(crate) fn of(jobs: impl Iterator<Item = JobState>, is_paused: bool) -> JobCounts {
+        let mut states = BTreeMap::from(STATES.map(|(state, _)| (state, 0)));
+        for state in jobs {
+            *states.entry(state).or_default() += 1;
+        }
+        JobCounts { states, workers: 0, is_paused, is_estimate: false }
+    }
+}
+
+/// Reads the jobs of one queue. An instance serves one call, because it syncs only once.
+///
+/// Every method retries after a disconnect. It fails if the session ends or the server rejects a
+/// request. The reads are not one snapshot.
+pub struct JobReader(StateReader);
+
+impl JobReader {
+    /// Prepares to read the jobs of `queue`, including those of all completed writes.
+    ///
+    /// # Errors
+    /// See [`JobReader`].
+    pub async fn open(queue: &TaskQueue) -> Result<JobReader, Error> {
+        let (client, layout) = queue.session();
+        let reader = StateReader::new(&client, &layout);
+        reader.sync().await.map(|()| JobReader(reader))
+    }
+
+    /// Describes a job, or returns `None` if it does not exist.
+    ///
+    /// # Errors
+    /// See [`JobReader`].
+    pub async fn job(self, id: &JobId) -> Result<Option<JobView>, Error> {
+        let Some(found) = self.0.find(id).await? else { return Ok(None) };
+        let (standing, wait) = self.0.explain(&found).await?;
+        Ok(Some(JobView::new(found, standing).waiting_for(wait)))
+    }
+
+    /// Returns the jobs that match `filter` in the order of their IDs. Only the last page is short.
+    /// The pages miss no job that matches throughout, and that the session may read.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if the limit is out of range, and `CONNECTION_LOSS` if the page
+    /// may be incomplete. Also see [`JobReader`].
+    pub async fn jobs(self, filter: &JobFilter) -> Result<Vec<JobView>, Error> {
+        let limit = filter.page_len()?;
+        let selection = filter.selection();
+        let scan = self.0.scan(&selection).within(filter.numbers()).page_len(MAX_PAGE);
+        let mut scan = scan.descending(filter.is_descending).without_payloads();
+        let mut reader = self.0.scan(&selection).descending(filter.is_descending);
+
+        let is_filtered = filter.state.is_some() || !filter.names.is_empty();
+        let preselects = async { is_filtered && self.0.has_pages().await };
+        let (mut page, preselects) = join(scan.next_page(), preselects).await;
+        let mut jobs = Vec::new();
+        while let Some(mut listed) = page? {
+            if preselects {
+                listed = self.preselect(&mut scan, &listed, &selection).await?;
+            }
+            let wanted = limit - jobs.len();
+            jobs.extend(self.read_selected(&mut reader, &listed, &selection, wanted).await?);
+            if jobs.len() == limit {
+                break;
+            }
+            page = scan.next_page().await;
+        }
+        reader.finish()?;
+        scan.finish().map(|()| jobs)
+    }
+
+    /// Reads the listed jobs in order, until `wanted` of them have been selected.
+    async fn read_selected(
+        &self,
+        reader: &mut Scan<'_>,
+        mut listed: &[(JobId, ListedPlace)],
+        selection: &JobSelection,
+        wanted: usize,
+    ) -> Result<Vec<JobView>, Error> {
+        let mut jobs = Vec::new();
+        let mut examined = 0;
+        while !listed.is_empty() && jobs.len() < wanted {
+            // The batches grow with the rejected jobs, so a rare state takes few round trips.
+            let rejected = examined - jobs.len();
+            let len = (wanted - jobs.len() + READS_PER_REJECTION * rejected).min(listed.len());
+            let (batch, rest) = listed.split_at(window(&self.0.client, len.min(MAX_IN_FLIGHT)));
+            listed = rest;
+            examined += batch.len();
+            let mut records = VecDeque::from(reader.read_jobs(batch).await?);
+            while !records.is_empty() {
+                let selected = self.0.take_selected(&mut records, selection).await?;
+                jobs.extend(
+                    selected.into_iter().map(|(job, standing)| JobView::new(job, standing)),
+                );
+            }
+        }
+        jobs.truncate(wanted);
+        Ok(jobs)
+    }
+
+    /// Returns the listed jobs that are selected, so that no other job's arguments are read.
+    async fn preselect(
+        &self,
+        scan: &mut Scan<'_>,
+        listed: &[(JobId, ListedPlace)],
+        selection: &JobSelection,
+    ) -> Result<Vec<(JobId, ListedPlace)>, Error> {
+        let mut heads = VecDeque::from(scan.read_jobs(listed).await?);
+        let mut jobs = Vec::new();
+        while !heads.is_empty() {
+            let selected = self.0.take_selected(&mut heads, selection).await?.into_iter();
+            jobs.extend(selected.map(|(job, _)| (job.id, (job.place, job.worker))));
+        }
+        Ok(jobs)
+    }
+
+    /// Counts the jobs in each state. Results are counted without being read.
+    ///
+    /// # Errors
+    /// See [`JobReader`].
+    pub async fn counts(self) -> Result<JobCounts, Error> {
+        let client = &self.0.client.clone();
+        let layout = &self.0.layout.clone();
+        let (totals, paused, mut counts) = try_join3(
+            retry_on_disconnect(client, || counts(client, layout)),
+            retry_on_disconnect(client, || client.exists(&layout.paused())),
+            self.0.count_unfinished(SAMPLE_BYTES),
+        )
+        .await?;
+        // The dead letters come last, so that a job that fails meanwhile is not missed.
+        self.0.count(Place::Dead, SAMPLE_BYTES, &mut counts).await?;
+        let StateCounts { mut states, is_estimate, .. } = counts;
+        states.insert(JobState::Done, totals.done);
+        Ok(JobCounts { states, workers: totals.workers, is_paused: paused.is_some(), is_estimate })
+    }
+
+    /// Counts the jobs of one task, whose `names` include its aliases. The counts are exact, so
+    /// this reads every record of the queue.
+    ///
+    /// # Errors
+    /// See [`JobReader`].
+    pub async fn counts_of(queue: &TaskQueue, names: &[String]) -> Result<JobCounts, Error> {
+        let (client, layout) = &queue.session();
+        let jobs =
+            StateReader::new(client, layout).select(&JobSelection::all().names(names)).await?;
+        let workers = retry_on_disconnect(client, || counts(client, layout)).await?.workers;
+        let mut is_paused = false;
+        for name in names {
+            is_paused |= queue.task_control(name).await?.is_paused();
+        }
+        Ok(JobCounts {
+            workers,
+            ..JobCounts::of(jobs.into_values().map(|(_, state)| state), is_paused)
+        })
+    }
+
+    /// Returns those of `names` that no worker has a task for. The list is empty if no worker
+    /// is registered, or if a registration has not been read.
+    ///
+    /// # Errors
+    /// See [`JobReader`].
+    pub async fn unknown_tasks(queue: &TaskQueue, names: &[String]) -> Result<Vec<String>, Error> {
+        let Workforce { registered, workers, .. } =
+            Self::open(queue).await?.0.workforce(None).await?;
+        let is_unknown = |name: &&String| {
+            let ability = task_ability(name);
+            workers.iter().all(|worker| !worker.head.abilities.contains(&ability))
+        };
+        let knows_all = registered > 0 && registered == workers.len();
+        Ok(names.iter().filter(|_| knows_all).filter(is_unknown).cloned().collect())
+    }
+
+    /// Counts the selected jobs of each task by state. A count of 0 is left out.
+    ///
+    /// # Errors
+    /// See [`JobReader`].
+    pub async fn counts_by_task(
+        self,
+        selection: &JobSelection,
+    ) -> Result<BTreeMap<String, BTreeMap<JobState, u64>>, Error> {
+        let mut counts = BTreeMap::<_, BTreeMap<_, _>>::new();
+        for (name, state) in self.0.select(selection).await?.into_values() {
+            *counts.entry(name).or_default().entry(state).or_default() += 1;
+        }
+        Ok(counts)
+    }
+}

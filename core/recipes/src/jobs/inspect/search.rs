@@ -1,0 +1,145 @@
+//! Selects jobs by state, task, error and text.
+
+use pinfold_client::Error;
+use serde::Serialize;
+
+use super::Inspector;
+use super::details::JobRow;
+use super::excerpt::PREVIEW;
+use super::scan::RecordCursor;
+use crate::jobs::model::job::{FoundJob, Place};
+use crate::jobs::model::selection::JobSelection;
+use crate::jobs::model::selection::text::TextSearch;
+use crate::jobs::model::state::JobState;
+use crate::jobs::record::JobId;
+
+/// The conditions that a job must all meet. The default selects every job.
+#[derive(Debug, Default)]
+pub struct JobQuery {
+    /// The states of the jobs. An empty list selects all.
+    pub states: Vec<JobState>,
+    /// The name of the jobs' task, which is empty for unnamed jobs.
+    pub task: Option<String>,
+    /// The `error` of a group of failures.
+    pub error: Option<String>,
+    /// The `pattern` of a message in a group of failures.
+    pub message: Option<String>,
+    /// The text to find.
+    pub search: Option<TextSearch>,
+}
+
+impl Inspector<'_> {
+    /// Converts a query. A task's current name includes its former ones, but not the reverse,
+    /// because the console can cancel or delete the selected jobs.
+    pub(super) fn selection_of(&self, query: &JobQuery) -> JobSelection {
+        let JobQuery { states, task, error, message, search } = query;
+        let jobs = if states.is_empty() {
+            JobSelection::all()
+        } else {
+            JobSelection::new(states.iter().copied())
+        };
+        let jobs = jobs.failure(error.clone(), message.clone()).text(search.clone());
+        if task.is_none() {
+            return jobs;
+        }
+        jobs.names(self.aliases().with_former_names(task.as_slice()))
+    }
+}
+
+impl RecordCursor<'_> {
+    /// Returns the next selected job, with its state.
+    pub(super) fn next_match(
+        &mut self,
+        selection: &JobSelection,
+    ) -> Result<Option<(FoundJob, JobState)>, Error> {
+        while let Some(record) = self.next()? {
+            let job = record.decode();
+            if selection.has_record(&job) {
+                let state = self.state_of(&job);
+                if selection.has_state(&job, state) {
+                    return Ok(Some((job, state)));
+                }
+            }
+        }
+        Ok(None)
+    }
+}
+
+/// A page of jobs. A short page need not be the last, because one call examines few jobs.
+#[derive(Debug, Serialize)]
+pub struct JobPage {
+    jobs: Vec<JobRow>,
+    /// The ID after which the next page starts, or `None` if all jobs have been examined.
+    next: Option<String>,
+}
+
+/// The IDs of a range of jobs.
+#[derive(Debug, Serialize)]
+pub struct JobIds {
+    ids: Vec<String>,
+    /// The IDs of those jobs that are delayed by the backoff after a failed attempt.
+    in_backoff: Vec<String>,
+    /// The highest czxid of the jobs' znodes. It is text, because JavaScript could round a number.
+    zxid: String,
+    /// The ID after which the next range starts, or `None` if all jobs have been examined.
+    next: Option<String>,
+}
+
+impl Inspector<'_> {
+    /// Returns up to `limit` jobs that follow the ID `after` and match `query`. Jobs that the user
+    /// may not read are omitted.
+    ///
+    /// # Errors
+    /// Returns `NO_AUTH` if the user may not read a parent znode.
+    pub fn jobs(
+        &self,
+        query: &JobQuery,
+        after: Option<&str>,
+        is_descending: bool,
+        limit: usize,
+    ) -> Result<JobPage, Error> {
+        let selection = self.selection_of(query);
+        let places = selection.places();
+        let context = self.wait_context(places.first().copied().unwrap_or(Place::Done))?;
+        let mut scan = RecordCursor::new(self, places, after, is_descending);
+        let mut jobs = Vec::new();
+        while jobs.len() < limit
+            && let Some((job, _)) = scan.next_match(&selection)?
+        {
+            jobs.push(self.row(&job, &context, PREVIEW));
+        }
+        Ok(JobPage { jobs, next: scan.finish()? })
+    }
+
+    /// Returns the IDs of further jobs that match `query`. The newest job comes first, so that new
+    /// jobs cannot keep a listing from ending.
+    ///
+    /// # Errors
+    /// Returns `NO_AUTH` if the user may not read a parent znode.
+    pub fn job_ids(&self, query: &JobQuery, after: Option<&str>) -> Result<JobIds, Error> {
+        let selection = self.selection_of(query);
+        let mut ids = Vec::new();
+        let mut in_backoff = Vec::new();
+        let mut zxid = 0;
+        let mut scan = RecordCursor::new(self, selection.places(), after, true);
+        while let Some((job, state)) = scan.next_match(&selection)? {
+            ids.push(job.id.to_string());
+            if state == JobState::Delayed && job.error_name().is_some() {
+                in_backoff.push(job.id.to_string());
+            }
+            zxid = zxid.max(job.stat.czxid);
+        }
+        Ok(JobIds { ids, in_backoff, zxid: zxid.to_string(), next: scan.finish()? })
+    }
+
+    /// Returns `true` if the user may read a job, the job matches `query`, and it has not moved to
+    /// another znode after `zxid`.
+    pub fn still_matches(&self, job: &JobId, query: &JobQuery, zxid: i64) -> bool {
+        let selection = self.selection_of(query);
+        self.locate(job).is_ok_and(|job| {
+            job.stat.czxid <= zxid
+                && selection.has_record(&job)
+                && selection.has_state(&job, self.standing(&job).state())
+        })
+    }
+}

@@ -1,0 +1,160 @@
+//! Pauses and limits all jobs of one task.
+
+use bytes::Bytes;
+use pinfold_client::ErrorCode::NodeExists;
+use pinfold_client::{Client, CreateMode, Error};
+
+use super::pause::delete_marker;
+use super::{QueueInner, TaskQueue};
+use crate::base::payload::encode;
+use crate::base::retry::retry_on_disconnect;
+use crate::base::turns::{Effect, switch_in_turn};
+use crate::base::znode::none_if_missing;
+use crate::jobs::declared::aliases::read_aliases;
+use crate::jobs::layout::Layout;
+use crate::jobs::model::options::check_name;
+use crate::jobs::read::controls::{read_control, read_controls};
+use crate::jobs::record::aliases::Aliases;
+use crate::jobs::record::task_control::{LimitRecord, Setting, TaskControl, TaskLimit};
+
+impl TaskQueue {
+    /// Pauses the task `name`, so that none of its jobs is assigned or claimed until
+    /// [`TaskQueue::resume_task`] is called. Other tasks are not affected.
+    ///
+    /// As with [`TaskQueue::pause`], jobs can still be submitted, assigned jobs keep running, and
+    /// deadlines still apply. The pause outlives this session and any master.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if `name` is empty or longer than 255 bytes, and otherwise the
+    /// same errors as [`TaskQueue::pause`].
+    pub async fn pause_task(&self, name: &str) -> Result<(), Error> {
+        self.write_setting(name, Setting::Paused, Bytes::new()).await
+    }
+
+    /// Resumes the task `name`, and keeps its limit. Does nothing if it is not paused.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause_task`].
+    pub async fn resume_task(&self, name: &str) -> Result<(), Error> {
+        self.remove_setting(name, Setting::Paused).await
+    }
+
+    /// Replaces the limit on the task `name`. An empty limit removes it.
+    ///
+    /// The leading master applies the limit to all jobs of the task, including those that are
+    /// already waiting, in addition to any limit that a job was submitted with. Assigned jobs
+    /// count towards `max_running`, and are not stopped. Workers that claim their jobs receive
+    /// none of a limited task. The limit outlives this session and any master.
+    ///
+    /// # Errors
+    /// Returns `INVALID_ARGUMENT` if `max_starts` has no valid period, and otherwise the same
+    /// errors as [`TaskQueue::pause_task`].
+    pub async fn limit_task(&self, name: &str, limit: TaskLimit) -> Result<(), Error> {
+        self.limit_tasks(&[name.to_owned()], limit).await
+    }
+
+    /// Replaces the limits on several tasks like [`TaskQueue::limit_task`], with one limit
+    /// towards which all of their jobs count.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::limit_task`].
+    #[doc(hidden)]
+    pub async fn limit_tasks(&self, names: &[String], limit: TaskLimit) -> Result<(), Error> {
+        limit.check()?;
+        let mut record = LimitRecord { limit, names: Vec::new() };
+        for name in names {
+            check_name(name)?;
+            if names.len() > 1 && !record.names.contains(name) {
+                record.names.push(name.clone());
+            }
+        }
+        for name in names {
+            if limit.is_empty() {
+                self.remove_setting(name, Setting::Limit).await?
+            } else {
+                self.write_setting(name, Setting::Limit, encode(&record, b"")).await?
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the pause and the limit of the task `name`.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause_task`].
+    pub async fn task_control(&self, name: &str) -> Result<TaskControl, Error> {
+        let QueueInner { client, layout, .. } = &*self.inner();
+        check_name(name)?;
+        retry_on_disconnect(client, || read_control(client, layout, name)).await
+    }
+
+    /// Returns the tasks that are paused or limited, ordered by name.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause`].
+    pub async fn task_controls(&self) -> Result<Vec<(String, TaskControl)>, Error> {
+        let QueueInner { client, layout, .. } = &*self.inner();
+        retry_on_disconnect(client, || read_controls(client, layout)).await.map(Vec::from_iter)
+    }
+
+    /// Returns the former names that the workers of an App have declared for its tasks.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`TaskQueue::pause`].
+    #[doc(hidden)]
+    pub async fn aliases(&self) -> Result<Aliases, Error> {
+        let QueueInner { client, layout, .. } = &*self.inner();
+        retry_on_disconnect(client, || read_aliases(client, layout)).await
+    }
+
+    async fn write_setting(&self, name: &str, setting: Setting, data: Bytes) -> Result<(), Error> {
+        let QueueInner { client, layout, .. } = &*self.inner();
+        check_name(name)?;
+        let path = layout.control(name, setting);
+        let effect = if setting == Setting::Paused { Effect::Pause } else { Effect::Other };
+        let store = store_setting(client.clone(), layout.clone(), path, data);
+        switch_in_turn(client, line(layout, name), effect, store).await
+    }
+
+    async fn remove_setting(&self, name: &str, setting: Setting) -> Result<(), Error> {
+        let QueueInner { client, layout, .. } = &*self.inner();
+        check_name(name)?;
+        let path = layout.control(name, setting);
+        let effect = if setting == Setting::Paused { Effect::Resume } else { Effect::Other };
+        switch_in_turn(client, line(layout, name), effect, delete_marker(client.clone(), path))
+            .await
+    }
+}
+
+/// Returns the path under which the changes to a task's pause and limit take turns.
+fn line(layout: &Layout, name: &str) -> String {
+    layout.control(name, Setting::Paused)
+}
+
+/// Creates or replaces the setting at `path`.
+async fn store_setting(
+    client: Client,
+    layout: Layout,
+    path: String,
+    data: Bytes,
+) -> Result<(), Error> {
+    let client = &client;
+    retry_on_disconnect(client, || layout.prepare(client)).await?;
+    let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
+    let create = |path: &str, data| creator.create(client, path, data, CreateMode::Persistent);
+    retry_on_disconnect(client, || async {
+        while none_if_missing(client.set(&path, data.clone(), -1).await)?.is_none() {
+            let created = match none_if_missing(create(&path, data.clone()).await) {
+                Ok(Some(_)) => break,
+                Ok(None) => create(&layout.controls(), Bytes::new()).await,
+                Err(error) => Err(error),
+            };
+            match created {
+                Err(error) if !error.is(NodeExists) => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(())
+    })
+    .await
+}

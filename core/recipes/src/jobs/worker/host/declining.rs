@@ -1,0 +1,113 @@
+//! Declines a job that the worker's task cannot decode, as happens during a deployment.
+//!
+//! The job's header lists the workers that have declined it, and the master chooses one of them
+//! only if no other worker can run the job. The declining worker decides whether the job fails,
+//! so declining also works under a master that does not know the list.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use pinfold_client::ErrorCode::NoAuth;
+use pinfold_client::{Client, Error};
+
+use super::HostHandle;
+use crate::base::bulk::window;
+use crate::base::payload::max_payload;
+use crate::base::retry::retry_on_disconnect;
+use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::jobs::record::{WorkerHead, worker_head};
+use crate::jobs::settle::settlement::{Failure, HeldJob, Misfit, Settlement};
+use crate::jobs::worker::assignment::JobRef;
+
+/// The maximum size of the list in a job's header, in bytes of JSON. The header must fit into a
+/// znode beside the largest payload, so no further worker is tried beyond this limit.
+const MAX_LIST_BYTES: usize = 12 << 10;
+
+/// The maximum number of registrations that are read concurrently.
+const MAX_IN_FLIGHT: usize = 16;
+
+impl HostHandle {
+    /// Leaves a job to the other workers that have its task, without using an attempt.
+    ///
+    /// If all of them have declined the job, it continues with the payload `fallback`. Without a
+    /// fallback, it becomes a dead letter with `reason`, and this method returns `false`.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`crate::Worker::fail`].
+    pub async fn decline(
+        &self,
+        held: &impl JobRef,
+        reason: String,
+        fallback: Option<Bytes>,
+    ) -> Result<bool, Error> {
+        let found = self.inspect(held, |job, client| (job.clone(), client.clone()));
+        let Some((job, client)) = found else {
+            self.free_slot(held);
+            return Err(self.not_held_error(held.job()));
+        };
+
+        // The box keeps this rare search out of the future that finishes every job.
+        let search = || find_untried_worker(&client, &job);
+        let search = Box::pin(retry_on_disconnect(&client, search)).await;
+
+        // A fallback contains the results of the job's inputs, so it may be too large to store.
+        let room = max_payload(&client).saturating_sub(job.head.options.links.stored_len());
+        let fallback = fallback.filter(|payload| !job.has_placeholders() || payload.len() <= room);
+        let (declined_by, payload, is_delayed) = match (search, fallback) {
+            (Ok(Some(all)), _) => (all, None, job.head.history.declined_by.contains_key(&self.id)),
+            (Err(error), _) if !error.is(NoAuth) => {
+                (job.head.history.declined_by.clone(), None, true)
+            }
+            (_, Some(fallback)) => (BTreeMap::new(), Some(fallback), false),
+            (_, None) => {
+                return self
+                    .fail(held, Failure::fatal(reason), String::new())
+                    .await
+                    .map(|()| false);
+            }
+        };
+
+        let misfit = Misfit { declined_by, payload, is_delayed };
+        self.settle(held, Settlement::Unfit(Box::new(misfit))).await.map(|()| true)
+    }
+}
+
+/// Looks for a live worker that can run `job` and has not declined it. If there is one, returns
+/// the new value of the header's `declined_by`.
+async fn find_untried_worker(
+    client: &Client,
+    job: &HeldJob,
+) -> Result<Option<BTreeMap<String, i64>>, Error> {
+    let parent = job.layout.workers();
+    let synced = client.sync(&parent);
+    let listed = client.get_children(&parent);
+    synced.await?;
+    let mut workers = none_if_missing(listed.await)?.unwrap_or_default().0;
+    workers.sort_unstable();
+
+    let mut declined_by = job.head.history.declined_by.clone();
+    declined_by.retain(|worker, _| workers.binary_search(worker).is_ok());
+    declined_by.insert(job.worker.clone(), job.czxid);
+    if serde_json::to_vec(&declined_by).is_ok_and(|json| json.len() > MAX_LIST_BYTES) {
+        return Ok(None);
+    }
+
+    let needs = &job.head.options.needs;
+    // The workers that have not declined come first, so the first batch usually ends the search.
+    workers.sort_by_key(|worker| declined_by.contains_key(worker));
+    for batch in workers.chunks(window(client, MAX_IN_FLIGHT)) {
+        let reads: Vec<_> = batch.iter().map(|id| client.get(&job.layout.worker(id))).collect();
+        for (id, read) in batch.iter().zip(join_all(reads).await) {
+            let Some((data, stat)) = none_if_unreadable(read)? else { continue };
+            // A worker that has registered again under the same ID may run other code.
+            let is_untried = declined_by.get(id).is_none_or(|token| *token < stat.czxid);
+            let is_able = |worker: WorkerHead| needs.are_met_by(&worker.abilities);
+            if is_untried && worker_head(&data).is_some_and(is_able) {
+                declined_by.remove(id);
+                return Ok(Some(declined_by));
+            }
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,112 @@
+//! Stops handlers while their assignments stay in place, so that no other attempt can start.
+
+use std::sync::Arc;
+
+use pinfold_client::Client;
+use tokio::time::Instant;
+
+use super::{JobTable, Stage};
+use crate::jobs::model::return_reason::ReturnReason;
+use crate::jobs::record::{JobHead, JobId};
+use crate::jobs::settle::settlement::{HeldJob, Settlement};
+
+/// An interrupted job whose handler has returned.
+pub(crate) struct StoppedJob {
+    pub(crate) held_job: Arc<HeldJob>,
+    /// The session in which the worker received the job.
+    pub(crate) client: Client,
+    pub(crate) settlement: Settlement,
+}
+
+impl JobTable {
+    /// Refuses the jobs that are not running, and interrupts the running ones for which `settle`
+    /// returns a settlement. Returns the interrupted jobs with their fencing tokens.
+    pub(crate) fn interrupt(
+        &mut self,
+        settle: impl Fn(&JobHead) -> Option<Settlement>,
+    ) -> Vec<(JobId, i64)> {
+        for job in &self.select(|entry| !matches!(entry.stage, Stage::Running)) {
+            self.set_return_reason(job, None, ReturnReason::Interrupted);
+            self.refuse(job);
+        }
+
+        let mut interrupted = Vec::new();
+        for job in self.running_jobs() {
+            if let Some(entry) = self.entries.get(&job)
+                && let Some(settlement) = settle(&entry.held_job.head)
+                && let Some(token) = self.interrupt_job(&job, settlement, ReturnReason::Interrupted)
+            {
+                interrupted.push((job, token));
+            }
+        }
+        interrupted
+    }
+
+    /// Interrupts a job whose assignment has a mark. Returns its fencing token if it was running,
+    /// in which case the application must be notified.
+    pub(crate) fn cancel(&mut self, job: &JobId) -> Option<i64> {
+        if !self.entries.get(job)?.is_open(None) {
+            return None;
+        }
+
+        // `interrupt_job` bypasses `advance`, so a job that is not running must first leave the
+        // set of its stage.
+        self.refuse(job);
+        // The mark takes the place of any settlement.
+        self.interrupt_job(job, Settlement::Returned, ReturnReason::Cancelled)
+    }
+
+    pub(super) fn interrupt_job(
+        &mut self,
+        job: &JobId,
+        settlement: Settlement,
+        reason: ReturnReason,
+    ) -> Option<i64> {
+        let entry = self.entries.get_mut(job)?;
+        Arc::make_mut(&mut entry.held_job).return_reason = Some(reason);
+        let before = std::mem::replace(&mut entry.stage, Stage::Interrupted(Box::new(settlement)));
+        self.slots.revoke(&entry.key(), entry.held_job.head.limit_keys(), Instant::now());
+        self.interrupted.insert(entry.key());
+        matches!(before, Stage::Running).then_some(entry.held_job.czxid)
+    }
+
+    /// Withdraws the interruption of a job whose handler has finished its work regardless, so that
+    /// the result can be settled. If the job was cancelled, its mark still overrides the result.
+    pub(crate) fn resume(&mut self, job: &JobId, token: Option<i64>) {
+        if let Some(entry) = self.entries.get_mut(job)
+            && matches!(entry.stage, Stage::Interrupted(_))
+            && token == Some(entry.held_job.czxid)
+            && self.slots.has_handler(&entry.key())
+        {
+            self.interrupted.remove(&entry.key());
+            entry.stage = Stage::Running;
+        }
+    }
+
+    pub(crate) fn has_interrupted(&self) -> bool {
+        !self.interrupted.is_empty()
+    }
+
+    /// Begins to settle an interrupted job whose handler has returned, and returns it.
+    pub(crate) fn take_interrupted(&mut self) -> Option<StoppedJob> {
+        while let Some(key) =
+            self.interrupted.iter().find(|key| !self.slots.has_handler(key)).cloned()
+        {
+            self.interrupted.remove(&key);
+            // The job may have been revoked, and even assigned again.
+            if let Some(entry) = self.entries.get_mut(&key.1).filter(|entry| entry.key() == key)
+                && let Stage::Interrupted(settlement) = &entry.stage
+            {
+                entry.settling = true;
+                self.replies.on_sent(Instant::now());
+                Arc::make_mut(&mut entry.held_job).head.scheduling.unstarted = false;
+                return Some(StoppedJob {
+                    held_job: Arc::clone(&entry.held_job),
+                    client: entry.client.clone(),
+                    settlement: Settlement::clone(settlement),
+                });
+            }
+        }
+        None
+    }
+}
