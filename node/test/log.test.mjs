@@ -88,7 +88,7 @@ test("stalled workers and tasks log a warning", async (t) => {
   const texts = [
     /no master is running/,
     /needs a unique name/,
-    /a submitted task is still waiting/,
+    /a submitted job is still waiting/,
   ];
   const warnings = Promise.all(texts.map((text) => warning(client, text)));
   const abort = new AbortController();

@@ -175,8 +175,8 @@ def test_stalled_workers_and_tasks_log_a_warning(hosts: str, records: LogCollect
         with ThreadPoolExecutor() as pool, pinfold.Worker(client, "/app", "w", lambda _: None):
             started = pool.submit(namesake.start, timeout=100)
             assert records.wait_for_record(logging.WARNING, "the name is in use by another client")
-            assert records.wait_for_record(logging.WARNING, "this worker receives no tasks")
-            assert records.wait_for_record(logging.WARNING, "a submitted task is still waiting")
+            assert records.wait_for_record(logging.WARNING, "this worker receives no jobs")
+            assert records.wait_for_record(logging.WARNING, "a submitted job is still waiting")
             assert not started.done()
         started.result()
         namesake.stop()

@@ -505,7 +505,7 @@ impl RecipeCall {
 /// Parses an argument that holds the ID of a task.
 pub(crate) fn task_id(task: &str) -> Result<JobId, Error> {
     JobId::parse(task).ok_or_else(|| {
-        Error::invalid_argument(format!("invalid task ID {task:?}: it must start with \"t-\""))
+        Error::invalid_argument(format!("invalid job ID {task:?}: it must start with \"t-\""))
     })
 }
 

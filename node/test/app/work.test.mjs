@@ -143,7 +143,7 @@ test("a worker runs the selected tasks with their aliases, and returns an output
   const delegate = await app.remote("delegate").submit(twice.output);
   start(t, dir, program, ["work", "tasks.js", "--processes", "1", "--only", "double,delegate"]);
   assert.equal(await delegate.result(), 4);
-  assert.equal((await other.info()).waitsFor, "no worker has the function other");
+  assert.equal((await other.info()).waitsFor, "no worker has the task other");
 });
 
 test("the web example shows the progress and the result of a report", async (t) => {

@@ -195,7 +195,7 @@ inBothModes("jobs are described, listed, counted and forgotten", (app, echo) => 
   assert.deepEqual([name, args, attempts], ["echo", [new Map([[1, 2]])], 1]);
   assert.ok(metadata.request === "r1" && submittedAt <= finishedAt);
   const { inputs, waitsFor } = await blocked.info();
-  assert.deepEqual([inputs, waitsFor], [[waiting.id], `the task waits for input ${waiting.id}`]);
+  assert.deepEqual([inputs, waitsFor], [[waiting.id], `the job waits for input ${waiting.id}`]);
   assert.deepEqual([await delayed.forget(), await done.forget()], [false, true]);
   await assert.rejects(done.info(), failing("NO_NODE"));
   await assert.rejects(app.jobs({ state: "dead" }), invalid(/query.state must be one of/));

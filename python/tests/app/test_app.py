@@ -152,7 +152,7 @@ def test_timeout_says_why_the_job_is_waiting(app: pinfold.App) -> None:
     with pytest.raises(pinfold.CallTimeoutError, match=r"0\.01 s: no worker is registered"):
         job.result(timeout=0.01)
     app.task(add)
-    with app.worker(), pytest.raises(TimeoutError, match="no worker has the function subtract"):
+    with app.worker(), pytest.raises(TimeoutError, match="no worker has the task subtract"):
         asyncio.run(job.result_async(timeout=0.01))
 
 

@@ -65,7 +65,7 @@ def test_every_state_is_listed_and_counted(app: pinfold.App) -> None:
     assert (failed.args, failed.metadata, failed.cause) == ((0,), {"request": "r1"}, "failed")
     assert failed.error_type in failed.trace
     assert (infos["cancelled"].reason, infos["cancelled"].error_type) == ("obsolete", "")
-    assert infos["waiting"].waits_for == "no worker has the function absent"
+    assert infos["waiting"].waits_for == "no worker has the task absent"
 
 
 def test_pages_are_full_and_follow_each_other(app: pinfold.App) -> None:

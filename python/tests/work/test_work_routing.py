@@ -26,12 +26,12 @@ def test_workers_run_only_their_tasks(hosts: str, tmp_path: Path) -> None:
         assert "exited" in failure(crash)
         [alert] = app.jobs(task="alert")
         assert app.job(alert.id).result(PATIENCE)["id"] == crash.id
-        assert former.status().waits_for == "no worker has the function draw"
+        assert former.status().waits_for == "no worker has the task draw"
         assert delegate.info().state == "blocked"
         options = ("-p1", "--only", "report.*,crash", "--except", "report.export")
         with supervise(tmp_path, hosts, *options) as slow:
             assert former.result(PATIENCE) == delegate.result(PATIENCE) == "rendered"
-            assert export.status().waits_for == "no worker has the function report.export"
+            assert export.status().waits_for == "no worker has the task report.export"
             assert slow.find(r"tasks=(.*)") == ['["crash", "draw", "report.render"]']
         # As the master, it may warn that the jobs of `report` are waiting for a worker.
         assert not fast.find(r"tasks=.*report|report\S* t-\d+ .*attempt=")

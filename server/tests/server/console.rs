@@ -86,7 +86,7 @@ fn details(server: &Server, task: &JobId) -> Value {
 async fn wait_for_reason(server: &Server, task: &JobId, expected: &str) {
     let began = Instant::now();
     loop {
-        let reason = details(server, task)["wait"]["reason"].take();
+        let reason = details(server, task)["wait"]["message"].take();
         if reason.as_str().is_some_and(|reason| reason.contains(expected)) {
             return;
         }
@@ -272,7 +272,7 @@ async fn task_page_follows_a_task_from_each_wait_to_its_result() {
         WorkerOptions { abilities: vec!["add()".to_owned()], ..WorkerOptions::new("w", 1) };
     let worker = Worker::start(&client, "/jobs", options).await.unwrap();
     wait_for_reason(&server, &first, "no master is running").await;
-    wait_for_reason(&server, &submit(named("mail")).await, "no worker has the function mail").await;
+    wait_for_reason(&server, &submit(named("mail")).await, "no worker has the task mail").await;
     let delayed = submit(named("add").delay(Duration::from_secs(3_600))).await;
     wait_for_reason(&server, &delayed, "not due yet").await;
     assert_eq!(details(&server, &delayed)["wait"]["message"], "the job is not due yet");
@@ -289,9 +289,9 @@ async fn task_page_follows_a_task_from_each_wait_to_its_result() {
     // The master may offer a busy worker some tasks in advance, so look at the last of many.
     let batch = (0..100).map(|_| ("{}".into(), named("add"))).collect();
     let last = queue.submit_batch_with(batch).await.unwrap().pop().unwrap();
-    wait_for_reason(&server, &last, "every worker that can run the task is busy").await;
+    wait_for_reason(&server, &last, "every worker that can run the job is busy").await;
     act(&server, json!({ "path": "/jobs", "action": "pause_worker", "name": "w" }));
-    wait_for_reason(&server, &last, "every worker that can run the task is paused").await;
+    wait_for_reason(&server, &last, "every worker that can run the job is paused").await;
     queue.pause().await.unwrap();
     wait_for_reason(&server, &last, "the queue is paused").await;
 

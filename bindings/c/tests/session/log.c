@@ -16,9 +16,9 @@ static const struct {
 } EXPECTED[MESSAGES] = {
     [RECONNECTED] = {"client", "reconnected to", PINFOLD_LOG_LEVEL_INFO},
     [LOST] = {"client", "lost the connection to", PINFOLD_LOG_LEVEL_WARNING},
-    [NO_MASTER] = {"recipes", "this worker receives no tasks", PINFOLD_LOG_LEVEL_WARNING},
+    [NO_MASTER] = {"recipes", "this worker receives no jobs", PINFOLD_LOG_LEVEL_WARNING},
     [SAME_ID] = {"recipes", "needs a unique name", PINFOLD_LOG_LEVEL_WARNING},
-    [UNSERVED] = {"recipes", "a submitted task is still waiting", PINFOLD_LOG_LEVEL_WARNING},
+    [UNSERVED] = {"recipes", "a submitted job is still waiting", PINFOLD_LOG_LEVEL_WARNING},
     [NO_RETENTION] = {"recipes", "keep_results_ms", PINFOLD_LOG_LEVEL_WARNING},
 };
 static tally_t logged[MESSAGES];

@@ -122,7 +122,8 @@ fn run(
         }
         "task_queue_job_counts" => return Ok(jobs::counts(&queue.counts())),
         "task_queue_jobs" => {
-            let page = queue.jobs(&jobs::filter(&mut call)?)?;
+            let (query, range) = jobs::page(&mut call)?;
+            let page = queue.jobs(&query, &range)?;
             return Ok(Value::Records(page.into_iter().map(jobs::record).collect()));
         }
         "task_queue_dead_letters_of" => {

@@ -1,6 +1,6 @@
 //! Tracks what a handle has taken from a queue, and may still have to return.
 //!
-//! A cancelled call returns its item or task in the background. The application must be able to
+//! A cancelled call returns its item or job in the background. The application must be able to
 //! wait for that before it closes the client.
 
 use tokio::sync::watch;

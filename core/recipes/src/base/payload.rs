@@ -76,7 +76,7 @@ pub(crate) fn check_size_limit(what: impl Display, data: &[u8], limit: usize) ->
     Err(invalid_argument(format!("{what} has {} bytes, the limit is {limit}", data.len())))
 }
 
-/// Serializes a value to JSON for use as a task payload or result.
+/// Serializes a value to JSON for use as a job's payload or result.
 ///
 /// # Errors
 /// Returns `INVALID_ARGUMENT` if JSON cannot represent the value, for example a map whose keys are
@@ -91,8 +91,8 @@ pub(crate) fn check_size_limit(what: impl Display, data: &[u8], limit: usize) ->
 ///
 /// let payload = pinfold_recipes::to_json(&Resize { path: "cat.png".into(), width: 640 })?;
 /// assert_eq!(payload, r#"{"path":"cat.png","width":640}"#);
-/// let task: Resize = pinfold_recipes::from_json(&payload)?;
-/// assert_eq!(task.width, 640);
+/// let resize: Resize = pinfold_recipes::from_json(&payload)?;
+/// assert_eq!(resize.width, 640);
 /// # Ok::<(), pinfold_client::Error>(())
 /// ```
 pub fn to_json(value: &impl Serialize) -> Result<Bytes, Error> {
@@ -101,7 +101,7 @@ pub fn to_json(value: &impl Serialize) -> Result<Bytes, Error> {
         .map_err(|error| invalid_argument(format!("cannot serialize the value to JSON: {error}")))
 }
 
-/// Deserializes a task payload or result from JSON.
+/// Deserializes a job's payload or result from JSON.
 ///
 /// # Errors
 /// Returns `INVALID_ARGUMENT` if the data is not valid JSON or does not match `T`. The message

@@ -437,7 +437,7 @@ mod tests {
     fn built_paths_parse_back_to_their_nodes() {
         for root in ["/", "/app", "/deep/app/"] {
             let layout = Layout::new(root);
-            let job = JobId::parse("t-0000000007").expect("valid task ID");
+            let job = JobId::parse("t-0000000007").expect("valid job ID");
             let node = |path: String| layout.parse_path(&path);
             assert_eq!(node(layout.worker("w1")), Some(QueueNode::Worker("w1".into())));
             assert_eq!(node(layout.job(&job)), Some(QueueNode::Job(job.clone())));

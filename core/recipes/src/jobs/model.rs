@@ -17,5 +17,6 @@ pub(crate) mod revocation;
 pub(crate) mod schedule;
 pub(crate) mod selection;
 pub(crate) mod state;
+pub(crate) mod view;
 pub(crate) mod waiting;
 pub(crate) mod workflow;

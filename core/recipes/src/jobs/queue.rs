@@ -37,6 +37,7 @@ use crate::jobs::manage::cancellation::CancelCall;
 use crate::jobs::model::options::TaskOptions;
 use crate::jobs::model::options::key_policy::KeyPolicy;
 use crate::jobs::model::state::JobState;
+use crate::jobs::model::view::JobStatus;
 use crate::jobs::model::waiting::WaitReason;
 use crate::jobs::queue::progress::{JobProgress, Progress, read_progress};
 use crate::jobs::queue::results::{JobResult, Results, parse_result, read_result};
@@ -45,7 +46,7 @@ use crate::jobs::read::locate::{Location, locate, locate_header};
 use crate::jobs::read::metrics::{
     QueueCounts, QueueMetrics, ResultSample, counts, dead_bytes, sample_results,
 };
-use crate::jobs::read::status::{JobStatus, StateCounts, StateReader};
+use crate::jobs::read::status::{StateCounts, StateReader};
 use crate::jobs::read::waiting::Waiters;
 use crate::jobs::record::{Cause, JobHead, JobId};
 use crate::jobs::submit::discards::DiscardLog;
@@ -291,7 +292,7 @@ impl TaskQueue {
                 && let WaitReason { reason, is_unserved: true, .. } = wait
             {
                 let root = layout.root();
-                tracing::warn!(task = %job, root, "a submitted task is still waiting: {reason}");
+                tracing::warn!(task = %job, root, "a submitted job is still waiting: {reason}");
             }
         });
     }
@@ -353,10 +354,7 @@ impl TaskQueue {
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn status(&self, job: &JobId) -> Result<Option<JobStatus>, Error> {
         let QueueInner { client, layout, .. } = &*self.inner();
-        let reader = StateReader::new(client, layout);
-        let Some(found) = reader.find(job).await? else { return Ok(None) };
-        let (_, wait) = reader.explain(&found).await?;
-        Ok(Some(JobStatus::new(found, wait)))
+        Ok(StateReader::new(client, layout).describe(job).await?.map(JobStatus::from))
     }
 
     /// Returns the name of a job's task, which is empty for an unnamed job. Returns `None` if
@@ -518,7 +516,7 @@ impl TaskQueue {
         validate_id(worker)?;
         let start = || Claimants::start(inner.client.clone(), inner.layout.clone());
         let claimants = inner.claimants.get_or_init(start);
-        retry_until_room("claim a task", || claimants.claim(worker, abilities)).await
+        retry_until_room("claim a job", || claimants.claim(worker, abilities)).await
     }
 
     /// Waits until every [`Claim`] of this handle and its clones has been dropped, and the jobs of
@@ -536,7 +534,7 @@ impl TaskQueue {
 
 /// Returns the ID of the job in a batch of one.
 pub(crate) fn only_job(mut jobs: Vec<JobId>) -> Result<JobId, Error> {
-    jobs.pop().ok_or_else(|| invalid_argument("the submission returned no task ID"))
+    jobs.pop().ok_or_else(|| invalid_argument("the submission returned no job ID"))
 }
 
 /// Submits one job with default options to the queue under `root`. See [`TaskQueue::submit_with`].

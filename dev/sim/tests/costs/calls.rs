@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::Error;
-use pinfold_recipes::internal::inspect::{JobFilter, JobReader, JobState};
+use pinfold_recipes::internal::inspect::{JobQuery, JobReader, JobState, PageRange};
 use pinfold_recipes::{
     JobId, KeyLimit, LeaderElection, Lock, ScheduleDefinition, Schedules, TaskOptions, TaskQueue,
 };
@@ -121,10 +121,10 @@ async fn inspections(scene: &Scene) {
     let job = scene.submit(unserved()).await.unwrap();
     scene.measure("status of a waiting job", queue.status(&job)).await;
     scene.measure("counts", async { JobReader::open(queue).await?.counts().await }).await;
-    let page = async |state| {
-        let filter =
-            JobFilter { state, names: Vec::new(), after: None, is_descending: false, limit: 10 };
-        JobReader::open(queue).await?.jobs(&filter).await
+    let page = async |state: Option<JobState>| {
+        let query = JobQuery { states: Vec::from_iter(state), ..JobQuery::default() };
+        let range = PageRange { after: None, is_descending: false, limit: 10 };
+        JobReader::open(queue).await?.jobs(&query, &range).await
     };
     scene.measure("page of 10 jobs", page(None)).await;
     scene.measure("page of 10 waiting jobs", page(Some(JobState::Waiting))).await;

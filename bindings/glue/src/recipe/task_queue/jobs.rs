@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 
-use pinfold_recipes::internal::inspect::{JobFilter, JobReader, JobView};
+use pinfold_recipes::internal::inspect::{JobQuery, JobReader, JobView, PageRange};
 use pinfold_recipes::{JobProgress, TaskQueue};
 use serde::Serialize;
 use serde_json::json;
@@ -36,23 +36,25 @@ pub(super) async fn run(
             Ok(found.map_or(Value::Null, |job| Value::Record(record(job))))
         }
         "jobs" => {
-            let jobs = reader.jobs(&filter(&mut call)?).await?;
+            let (query, range) = page(&mut call)?;
+            let jobs = reader.jobs(&query, &range).await?;
             Ok(Value::Records(jobs.into_iter().map(record).collect()))
         }
         _ => Ok(counts(&reader.counts().await?)),
     }
 }
 
-pub(in crate::recipe) fn filter(call: &mut RecipeCall) -> Result<JobFilter, Error> {
+pub(in crate::recipe) fn page(call: &mut RecipeCall) -> Result<(JobQuery, PageRange), Error> {
     let state = call.text("state")?;
     let after = call.text("after")?;
-    Ok(JobFilter {
-        state: (!state.is_empty()).then(|| state.parse()).transpose()?,
-        names: call.strings("names")?,
+    let states = Vec::from_iter((!state.is_empty()).then(|| state.parse()).transpose()?);
+    let query = JobQuery { states, tasks: call.strings("names")?, ..JobQuery::default() };
+    let range = PageRange {
         after: (!after.is_empty()).then(|| task_id(&after)).transpose()?,
         is_descending: call.boolean("newest_first")?,
         limit: call.u32("limit")?,
-    })
+    };
+    Ok((query, range))
 }
 
 pub(in crate::recipe) fn counts(counts: &impl Serialize) -> Value {

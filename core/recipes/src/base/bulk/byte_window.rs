@@ -1,7 +1,7 @@
 //! Decides how many bytes of bulk work may be in flight. This module reads no clock.
 //!
 //! The server answers in order, so a ping waits behind every request and reply that is in flight.
-//! If that takes almost a session timeout, the client must give up its locks and its running tasks.
+//! If that takes almost a session timeout, the client must give up its locks and its running jobs.
 //! The window doubles with each round trip while replies arrive promptly, and is halved when they
 //! queue up.
 

@@ -199,7 +199,7 @@ mod task_id {
 
     pub(super) fn deserialize<'de, D: Deserializer<'de>>(source: D) -> Result<JobId, D::Error> {
         let name = String::deserialize(source)?;
-        JobId::parse(&name).ok_or_else(|| D::Error::custom(format!("invalid task ID {name:?}")))
+        JobId::parse(&name).ok_or_else(|| D::Error::custom(format!("invalid job ID {name:?}")))
     }
 }
 

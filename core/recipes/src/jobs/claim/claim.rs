@@ -46,7 +46,7 @@ pub struct Claim {
     pub payload: Bytes,
     /// The attempt number, starting at 1.
     pub attempt: u32,
-    /// The name of the task that should run the job. Empty if the job has no name.
+    /// The name of the job's task. Empty if the job has no name.
     pub name: String,
     held_job: Arc<HeldJob>,
     client: Client,
@@ -347,7 +347,7 @@ impl Claim {
     /// Returns `CLAIM_LOST` if the worker has lost the job, and `INVALID_ARGUMENT` if `data`
     /// exceeds [`MAX_PROGRESS`] bytes. Also fails if the session ends.
     pub async fn progress(&self, data: &[u8]) -> Result<(), Error> {
-        check_size_limit(format_args!("the progress of task {}", self.job), data, MAX_PROGRESS)?;
+        check_size_limit(format_args!("the progress of job {}", self.job), data, MAX_PROGRESS)?;
         if !self.is_open() {
             return Err(self.held_job.claim_lost_error());
         }
@@ -372,7 +372,7 @@ impl Claim {
     /// committed just before the session ended.
     pub async fn complete(&self, result: Bytes) -> Result<(), Error> {
         let checked =
-            check_payload(&self.client, format_args!("the result of task {}", self.job), &result);
+            check_payload(&self.client, format_args!("the result of job {}", self.job), &result);
         checked.map_err(|error| self.record_error(error.with_path(self.held_job.path())))?;
         self.settle(Settlement::Done(result), pending()).await
     }

@@ -555,7 +555,7 @@ impl Dispatcher {
             tracing::warn!(
                 task = %ready.job,
                 root = self.layout.root(),
-                "tasks with a limit cannot be claimed; they wait for a master to assign them to a \
+                "jobs with a limit cannot be claimed; they wait for a master to assign them to a \
                  worker"
             );
         }

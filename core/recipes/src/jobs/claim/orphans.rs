@@ -48,7 +48,7 @@ pub(super) async fn reclaim_orphans(
             Err(error) if matches!(error.kind(), Protocol(NoNode | NodeExists)) => {}
             // The caller tries again later if there is no room.
             Err(error) if classify(&error) == ErrorClass::Rejected && !error.is(QuotaExceeded) => {
-                tracing::warn!(%error, worker, task = %job, "cannot reclaim an orphaned task");
+                tracing::warn!(%error, worker, task = %job, "cannot reclaim an orphaned job");
             }
             Err(error) => return Err(error),
             Ok(_) => {}

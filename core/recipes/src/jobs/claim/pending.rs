@@ -151,7 +151,7 @@ impl PendingClaim {
             (Some(0), Protocol(NoNode)) => Ok(ClaimOutcome::Unregistered),
             (Some(1), Protocol(NoNode | BadVersion)) => Ok(ClaimOutcome::Unavailable),
             (Some(1), Protocol(NotEmpty)) => {
-                tracing::warn!(%error, task = %job, "skipping a task that has children");
+                tracing::warn!(%error, task = %job, "skipping a job that has children");
                 Ok(ClaimOutcome::Unavailable)
             }
             // The worker's `assign/<id>` znode has been deleted. Recreate it.

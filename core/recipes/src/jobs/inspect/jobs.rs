@@ -1,143 +1,30 @@
-//! Describes, lists and counts the jobs of an App through a client, in the App's terms.
+//! Describes, lists and counts the jobs of an App through a client.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
 
-use bytes::Bytes;
 use futures::future::{join, try_join3};
 use pinfold_client::Error;
 use serde::Serialize;
 
+use super::query::{JobQuery, MAX_PAGE, PageRange};
 use crate::base::bulk::window;
 use crate::base::retry::retry_on_disconnect;
-use crate::base::session::invalid_argument;
-use crate::jobs::model::job::{FoundJob, Place};
+use crate::jobs::model::job::Place;
 use crate::jobs::model::selection::JobSelection;
-use crate::jobs::model::state::{JobState, STATES, Standing};
-use crate::jobs::model::waiting::{WaitReason, Workforce};
+use crate::jobs::model::state::{JobState, STATES};
+use crate::jobs::model::view::JobView;
+use crate::jobs::model::waiting::Workforce;
 use crate::jobs::queue::TaskQueue;
 use crate::jobs::read::metrics::counts;
 use crate::jobs::read::scan::{ListedPlace, MAX_IN_FLIGHT, Scan};
 use crate::jobs::read::status::{StateCounts, StateReader};
-use crate::jobs::record::metadata::Metadata;
+use crate::jobs::record::JobId;
 use crate::jobs::record::needs::task_ability;
-use crate::jobs::record::{Cause, JobId};
 
-/// The maximum number of jobs on a page.
-const MAX_PAGE: u16 = 1_000;
-/// The number of further jobs that a page reads ahead for each one that its filter has rejected.
+/// The number of further jobs that a page reads ahead for each one that its query has rejected.
 const READS_PER_REJECTION: usize = 4;
 /// The size of the records under one parent znode after which counting stops, in bytes.
 const SAMPLE_BYTES: usize = 64 << 20;
-
-/// A job in any state. Times are in milliseconds since the Unix epoch, or 0 if there is none.
-#[derive(Debug, Serialize)]
-pub struct JobView {
-    /// The payload, or `None` if the job is done and its result does not keep all of it.
-    #[serde(skip)]
-    pub payload: Option<Bytes>,
-    id: String,
-    name: String,
-    state: JobState,
-    /// The jobs that this one depends on. A result does not keep them.
-    inputs: Vec<String>,
-    /// The number of attempts that have started.
-    attempts: u32,
-    worker: String,
-    submitted_ms: i64,
-    due_ms: i64,
-    started_ms: i64,
-    finished_ms: i64,
-    /// The last failure. A result does not keep it.
-    cause: Option<Cause>,
-    reason: String,
-    error_type: String,
-    trace: String,
-    /// Why the job has not started. A page of jobs leaves it empty.
-    waits_for: String,
-    metadata: Metadata,
-}
-
-impl JobView {
-    pub(crate) fn new(found: FoundJob, standing: Standing) -> JobView {
-        let state = standing.state();
-        let attempts = standing.attempts(&found);
-        let name = found.task().to_owned();
-        let due_ms = found.due_ms().unwrap_or(0);
-        let inputs = found.dependencies().iter().map(|input| input.expand().to_string()).collect();
-
-        let FoundJob { id, head, worker, payload, ended_ms, .. } = found;
-        let cause = head.history.last_failure.as_ref().map(|last| last.cause);
-        let error_type = head.history.error_type().to_owned();
-        let (reason, trace) =
-            head.history.last_failure.map(|last| (last.reason, last.trace)).unwrap_or_default();
-
-        JobView {
-            payload: payload.and_then(|(data, bytes)| (data.len() == bytes).then_some(data)),
-            id: id.to_string(),
-            name,
-            state,
-            inputs,
-            attempts,
-            worker,
-            submitted_ms: head.history.submitted_ms,
-            due_ms,
-            started_ms: if attempts > 0 { head.history.started_ms } else { 0 },
-            finished_ms: ended_ms.unwrap_or(0),
-            cause,
-            reason,
-            error_type,
-            trace,
-            waits_for: String::new(),
-            metadata: head.options.metadata,
-        }
-    }
-
-    pub(crate) fn waiting_for(self, wait: Option<WaitReason>) -> JobView {
-        JobView { waits_for: WaitReason::obstacle(wait), ..self }
-    }
-}
-
-/// Selects a page of jobs.
-#[derive(Clone, Debug)]
-pub struct JobFilter {
-    /// The state of the jobs, or `None` for all states.
-    pub state: Option<JobState>,
-    /// The names of the jobs' tasks. An empty list selects all.
-    pub names: Vec<String>,
-    /// The last job of the previous page.
-    pub after: Option<JobId>,
-    /// Whether to list the highest ID first.
-    pub is_descending: bool,
-    /// The maximum number of jobs on the page.
-    pub limit: u32,
-}
-
-impl JobFilter {
-    /// Returns the limit, or `INVALID_ARGUMENT` if it is out of range.
-    pub(crate) fn page_len(&self) -> Result<usize, Error> {
-        let limit = self.limit as usize;
-        if !(1..=MAX_PAGE.into()).contains(&limit) {
-            let message = format!("limit is {limit}, but must be between 1 and {MAX_PAGE}");
-            return Err(invalid_argument(message));
-        }
-        Ok(limit)
-    }
-
-    /// Returns the numbers of the jobs that follow the previous page.
-    pub(crate) fn numbers(&self) -> Range<u64> {
-        match self.after.as_ref().map(JobId::sequence) {
-            None => 0..u64::MAX,
-            Some(last) if self.is_descending => 0..last,
-            Some(last) => last.saturating_add(1)..u64::MAX,
-        }
-    }
-
-    pub(crate) fn selection(&self) -> JobSelection {
-        let jobs = self.state.map_or_else(JobSelection::all, |state| JobSelection::new([state]));
-        if self.names.is_empty() { jobs } else { jobs.names(&self.names) }
-    }
-}
 
 /// The number of jobs in each state.
 #[derive(Debug, Serialize)]
@@ -183,25 +70,25 @@ impl JobReader {
     /// # Errors
     /// See [`JobReader`].
     pub async fn job(self, id: &JobId) -> Result<Option<JobView>, Error> {
-        let Some(found) = self.0.find(id).await? else { return Ok(None) };
-        let (standing, wait) = self.0.explain(&found).await?;
-        Ok(Some(JobView::new(found, standing).waiting_for(wait)))
+        self.0.describe(id).await
     }
 
-    /// Returns the jobs that match `filter` in the order of their IDs. Only the last page is short.
+    /// Returns the jobs that match `query` in the order of their IDs. Only the last page is short.
     /// The pages miss no job that matches throughout, and that the session may read.
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the limit is out of range, and `CONNECTION_LOSS` if the page
     /// may be incomplete. Also see [`JobReader`].
-    pub async fn jobs(self, filter: &JobFilter) -> Result<Vec<JobView>, Error> {
-        let limit = filter.page_len()?;
-        let selection = filter.selection();
-        let scan = self.0.scan(&selection).within(filter.numbers()).page_len(MAX_PAGE);
-        let mut scan = scan.descending(filter.is_descending).without_payloads();
-        let mut reader = self.0.scan(&selection).descending(filter.is_descending);
+    pub async fn jobs(self, query: &JobQuery, range: &PageRange) -> Result<Vec<JobView>, Error> {
+        let limit = range.len()?;
+        let selection = query.selection();
+        let scan = self.0.scan(&selection).within(range.numbers()).page_len(MAX_PAGE);
+        let mut scan = scan.descending(range.is_descending).without_payloads();
+        let mut reader = self.0.scan(&selection).descending(range.is_descending);
 
-        let is_filtered = filter.state.is_some() || !filter.names.is_empty();
+        // A search for a text needs the arguments, which a preselection does not read.
+        let is_filtered =
+            query.search.is_none() && !(query.states.is_empty() && query.tasks.is_empty());
         let preselects = async { is_filtered && self.0.has_pages().await };
         let (mut page, preselects) = join(scan.next_page(), preselects).await;
         let mut jobs = Vec::new();
@@ -305,7 +192,7 @@ impl JobReader {
         })
     }
 
-    /// Returns those of `names` that no worker has a task for. The list is empty if no worker
+    /// Returns those of `names` that no worker has as a task. The list is empty if no worker
     /// is registered, or if a registration has not been read.
     ///
     /// # Errors

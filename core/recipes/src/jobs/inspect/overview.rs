@@ -7,8 +7,8 @@ use serde::Serialize;
 
 use super::Inspector;
 use super::excerpt::label;
+use super::query::JobQuery;
 use super::scan::RecordCursor;
-use super::search::JobQuery;
 use super::state::WaitView;
 use crate::jobs::model::error_kind::pattern_of;
 use crate::jobs::model::job::{FoundJob, Place};

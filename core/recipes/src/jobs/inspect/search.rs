@@ -6,43 +6,21 @@ use serde::Serialize;
 use super::Inspector;
 use super::details::JobRow;
 use super::excerpt::PREVIEW;
+use super::query::JobQuery;
 use super::scan::RecordCursor;
 use crate::jobs::model::job::{FoundJob, Place};
 use crate::jobs::model::selection::JobSelection;
-use crate::jobs::model::selection::text::TextSearch;
 use crate::jobs::model::state::JobState;
 use crate::jobs::record::JobId;
-
-/// The conditions that a job must all meet. The default selects every job.
-#[derive(Debug, Default)]
-pub struct JobQuery {
-    /// The states of the jobs. An empty list selects all.
-    pub states: Vec<JobState>,
-    /// The name of the jobs' task, which is empty for unnamed jobs.
-    pub task: Option<String>,
-    /// The `error` of a group of failures.
-    pub error: Option<String>,
-    /// The `pattern` of a message in a group of failures.
-    pub message: Option<String>,
-    /// The text to find.
-    pub search: Option<TextSearch>,
-}
 
 impl Inspector<'_> {
     /// Converts a query. A task's current name includes its former ones, but not the reverse,
     /// because the console can cancel or delete the selected jobs.
     pub(super) fn selection_of(&self, query: &JobQuery) -> JobSelection {
-        let JobQuery { states, task, error, message, search } = query;
-        let jobs = if states.is_empty() {
-            JobSelection::all()
-        } else {
-            JobSelection::new(states.iter().copied())
-        };
-        let jobs = jobs.failure(error.clone(), message.clone()).text(search.clone());
-        if task.is_none() {
-            return jobs;
+        if query.tasks.is_empty() {
+            return query.selection();
         }
-        jobs.names(self.aliases().with_former_names(task.as_slice()))
+        query.selection().names(self.aliases().with_former_names(&query.tasks))
     }
 }
 

@@ -13,8 +13,8 @@ use crate::base::payload::decode;
 use crate::jobs::model::job::{FoundJob, Place};
 use crate::jobs::model::state::{Facts, Holder, Inputs, Standing, classify};
 use crate::jobs::model::waiting::{
-    LimitUsage, MAX_ASSIGNMENTS_READ, MAX_WORKERS_READ, RegisteredWorker, Restrictions, Vocabulary,
-    WaitReason, Workforce, explain_in,
+    LimitUsage, MAX_ASSIGNMENTS_READ, MAX_WORKERS_READ, RegisteredWorker, Restrictions, WaitReason,
+    Workforce, explain,
 };
 use crate::jobs::read::controls::Controls;
 use crate::jobs::record::compact::CompactId;
@@ -29,9 +29,6 @@ const MAX_REASON: usize = 512;
 /// Why a job is not running.
 #[derive(Debug, Serialize)]
 pub(super) struct WaitView {
-    /// The reason as the SDKs give it, which existing readers of the endpoints expect.
-    reason: String,
-    /// The reason as the console shows it.
     message: String,
     is_unserved: bool,
 }
@@ -127,18 +124,13 @@ impl Inspector<'_> {
             job.head.scheduling.follows.filter(|_| matches!(standing, Standing::Due { .. }));
         let predecessor = follows.and_then(|other| self.locate(&other.expand()).ok());
 
-        let explain = |words| match &predecessor {
+        let wait = match &predecessor {
             Some(other) if other.place == Place::Assigned => {
-                Some(WaitReason::follows_in(words, &other.id, &other.worker))
+                WaitReason::follows(&other.id, &other.worker)
             }
-            _ => explain_in(words, job, standing, &context.workforce, &restrictions),
+            _ => explain(job, standing, &context.workforce, &restrictions)?,
         };
-        let wait = explain(Vocabulary::QUEUE)?;
-        Some(WaitView {
-            reason: shorten(&wait.reason, MAX_REASON),
-            message: shorten(&explain(Vocabulary::CONSOLE)?.reason, MAX_REASON),
-            is_unserved: wait.is_unserved,
-        })
+        Some(WaitView { message: shorten(&wait.reason, MAX_REASON), is_unserved: wait.is_unserved })
     }
 
     fn limit_usage(&self, counted: &CountedLimit, context: &WaitContext) -> LimitUsage {

@@ -68,7 +68,7 @@ impl CancelCall<'_> {
                             task = %job,
                             root,
                             reason,
-                            "a cancelled task became a dead letter"
+                            "a cancelled job became a dead letter"
                         );
                         return Ok(true);
                     }

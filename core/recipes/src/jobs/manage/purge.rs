@@ -43,7 +43,7 @@ use crate::jobs::submit::submission::Key;
 const MAX_IN_FLIGHT: usize = FULL_PAGE as usize;
 
 /// The reason that the handler of a purged job receives.
-const PURGED: &str = "the task was deleted";
+const PURGED: &str = "the job was deleted";
 
 /// Selects the jobs that [`crate::TaskQueue::purge`] deletes.
 ///
@@ -363,7 +363,7 @@ mod tests {
     fn partial_header_reads_the_stored_form() {
         let json =
             r#"{"task":{"id":"submission","key":"order-17","progress":true,"follows":"t-01"}}"#;
-        let head = read::<PurgedHead>(json).job.expect("the task of a dead letter");
+        let head = read::<PurgedHead>(json).job.expect("the job of a dead letter");
         assert_eq!((&*head.id, &*head.key), ("submission", "order-17"));
         assert!(head.has_progress);
         assert_eq!(head.follows, CompactId::parse("t-01"));

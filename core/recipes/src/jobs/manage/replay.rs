@@ -83,7 +83,7 @@ pub(crate) async fn replay_many(
 }
 
 fn missing_error(layout: &Layout, job: &JobId) -> Error {
-    let message = format!("task {job} has no dead letter");
+    let message = format!("job {job} has no dead letter");
     Error::new(ErrorCode::NoNode, message).with_path(layout.dead_letter(job))
 }
 

@@ -57,7 +57,7 @@ impl RetryOutcome {
     /// Returns `true` if the job was revived. Logs a refusal, whose reason the caller drops.
     pub(crate) fn is_revived(&self, job: &JobId) -> bool {
         if let RetryOutcome::Refused(reason) = self {
-            tracing::warn!(task = %job, "a task is not retried, because {reason}");
+            tracing::warn!(task = %job, "a job is not retried, because {reason}");
         }
         *self == RetryOutcome::Revived
     }

@@ -113,7 +113,7 @@ impl AssignmentRequests {
                 tracing::warn!(
                     task = %job,
                     worker,
-                    "chosen worker is not eligible; the task waits"
+                    "chosen worker is not eligible; the job waits"
                 );
             }
             known

@@ -134,7 +134,7 @@ impl ReceiptKeeper {
         loop {
             let Err(error) = self.follow(sweep).await;
             if classify(&error) == ErrorClass::Rejected && error.op_index() != Some(0) {
-                tracing::warn!(%error, "cannot delete the receipts of a task; retrying later");
+                tracing::warn!(%error, "cannot delete the receipts of a job; retrying later");
             }
             sleep(RETRY_DELAY).await;
             let state = &mut *self.state();

@@ -115,7 +115,7 @@ impl Expiry {
             self.forget_events();
             let Err(error) = self.follow(sweep, policy, failed).await;
             if classify(&error) == ErrorClass::Rejected && error.op_index() != Some(0) {
-                tracing::warn!(%error, "cannot delete expired task records; retrying later");
+                tracing::warn!(%error, "cannot delete expired job records; retrying later");
             }
             sleep(RETRY_DELAY).await;
         }
@@ -426,7 +426,7 @@ impl<'a> Sweeper<'a> {
             // The first operation checks the master's leadership.
             Some(error) if error.op_index() == Some(0) => return Err(error),
             Some(error) => {
-                tracing::warn!(%error, "cannot delete some expired task records; keeping them");
+                tracing::warn!(%error, "cannot delete some expired job records; keeping them");
             }
             None => {}
         }

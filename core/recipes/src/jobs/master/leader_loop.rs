@@ -85,7 +85,7 @@ pub(crate) struct LeaderLoop<'a> {
     pub(crate) leadership: &'a Leadership,
     pub(crate) clock: ClockPoller,
     pub(crate) max_attempts: u32,
-    /// The periods of the jobs for which no App has stored any.
+    /// The periods of the tasks for which no App has stored any.
     pub(crate) periods: Periods,
     pub(crate) max_results: Option<u64>,
     pub(crate) strategy: Option<&'a dyn Strategy>,
@@ -181,7 +181,7 @@ impl LeaderLoop<'_> {
         };
         let watch =
             QueueWatch { events, expiries: &expiries, hidden, arrivals: Arrivals::default() };
-        // A busy `follow` uses up the job's cooperative budget, so it is polled last.
+        // A busy `follow` uses up Tokio's cooperative budget, so it is polled last.
         tokio::select! {
             biased;
             never = self.expire(&sweep, &expiries) => match never {},

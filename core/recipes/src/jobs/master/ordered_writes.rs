@@ -361,6 +361,6 @@ impl<'a> OrderedWrites<'a> {
 }
 
 fn rejected(error: &Error) -> AssignFailure {
-    tracing::warn!(%error, "cannot assign a task; retrying later");
+    tracing::warn!(%error, "cannot assign a job; retrying later");
     AssignFailure::Rejected
 }

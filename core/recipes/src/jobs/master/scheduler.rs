@@ -421,7 +421,7 @@ impl Scheduler {
             tracing::warn!(
                 worker,
                 tasks = jobs,
-                "a worker does not start its tasks; withdrawing them"
+                "a worker does not start its jobs; withdrawing them"
             );
             self.expect_worker_read(worker);
             out.push(Action::SuspendWorker { worker: worker.to_owned() });

@@ -134,7 +134,7 @@ impl<'a> Submitter<'a> {
                 Err(error)
                     if matches!(error.kind(), Protocol(BadVersion | NoNode | NodeExists)) => {}
                 Err(error) if classify(&error) == ErrorClass::Rejected => {
-                    tracing::warn!(%error, "cannot submit scheduled tasks; retrying");
+                    tracing::warn!(%error, "cannot submit scheduled jobs; retrying");
                 }
                 Err(_) => {}
             }
@@ -183,7 +183,7 @@ impl<'a> Submitter<'a> {
         let mut record = match ScheduleRecord::read(&data, &stat) {
             Ok(record) => record,
             Err(reason) => {
-                tracing::warn!(name, reason, "invalid schedule; no tasks are submitted for it");
+                tracing::warn!(name, reason, "invalid schedule; no jobs are submitted for it");
                 drop(permit);
                 return change.await.map(|()| Change::Modified);
             }
@@ -215,11 +215,11 @@ impl<'a> Submitter<'a> {
                     name,
                     due,
                     task = %job,
-                    "skipped a run; the previous task is unfinished"
+                    "skipped a run; the previous job is unfinished"
                 );
             } else if !self.submit(name, &mut record, due, version).await? {
                 self.skip(name, &mut record, due, version).await?;
-                tracing::info!(name, due, "skipped a run; an unfinished task has its key");
+                tracing::info!(name, due, "skipped a run; an unfinished job has its key");
             }
         }
         Ok(Change::Advanced)

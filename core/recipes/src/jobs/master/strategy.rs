@@ -108,7 +108,7 @@ mod tests {
 
     #[test]
     fn least_loaded_picks_lowest_load_ratio() {
-        let id = JobId::parse("t-1").expect("valid task ID");
+        let id = JobId::parse("t-1").expect("valid job ID");
         let job = WaitingJob { job: &id, priority: 0, attempt: 1, needs: &[], size: 0 };
         let workers = [load("a", 1, 2), load("b", 1, 4), load("c", 2, 8)];
         assert_eq!(LeastLoaded.choose(&job, &workers), Some(1));
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn round_robin_continues_after_a_worker_leaves() {
-        let id = JobId::parse("t-1").expect("valid task ID");
+        let id = JobId::parse("t-1").expect("valid job ID");
         let job = WaitingJob { job: &id, priority: 0, attempt: 1, needs: &[], size: 0 };
         let strategy = RoundRobin::default();
         let all = [load("a", 0, 9), load("b", 0, 9), load("c", 0, 9)];

@@ -95,7 +95,7 @@ impl MemoryQueue {
     ) {
         let settlement = match outcome {
             HandlerOutcome::Done(result) => {
-                let what = format_args!("the result of task {job}");
+                let what = format_args!("the result of job {job}");
                 match check_size_limit(what, &result, MAX_PAYLOAD) {
                     Ok(()) => Settlement::Done(result),
                     Err(error) => Failure::from_rejection(&error).without_exception(),

@@ -124,7 +124,7 @@ impl MemoryQueue {
 
     fn new_id(&mut self) -> JobId {
         self.created += 1;
-        JobId::parse(&format!("t-{:010}", self.created - 1)).expect("digits form a valid task ID")
+        JobId::parse(&format!("t-{:010}", self.created - 1)).expect("digits form a valid job ID")
     }
 
     /// Creates or replaces a waiting job. `call` is its position in the caller's batch.

@@ -3,7 +3,7 @@
 use pinfold_client::{Error, Stat};
 
 use super::MemoryQueue;
-use crate::jobs::inspect::{JobCounts, JobFilter, JobView, KeyedJob};
+use crate::jobs::inspect::{JobCounts, JobQuery, JobView, KeyedJob, PageRange};
 use crate::jobs::layout::RecordKind;
 use crate::jobs::model::job::FoundJob;
 use crate::jobs::model::state::{Facts, Holder, Inputs, Standing, classify};
@@ -20,9 +20,7 @@ impl MemoryQueue {
 
     /// Returns the status of a job like [`crate::TaskQueue::status`].
     pub fn status(&self, job: &JobId) -> Option<JobStatus> {
-        let found = self.found(job)?;
-        let wait = self.wait_reason(&found, self.standing(&found));
-        Some(JobStatus::new(found, wait))
+        self.job(job).map(JobStatus::from)
     }
 
     /// Returns the outcome of a finished job like [`crate::TaskQueue::result_with_cause`].
@@ -63,15 +61,15 @@ impl MemoryQueue {
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the limit is out of range.
-    pub fn jobs(&self, filter: &JobFilter) -> Result<Vec<JobView>, Error> {
-        let mut jobs = self.select(&filter.selection());
-        let numbers = filter.numbers();
+    pub fn jobs(&self, query: &JobQuery, range: &PageRange) -> Result<Vec<JobView>, Error> {
+        let mut jobs = self.select(&query.selection());
+        let numbers = range.numbers();
         jobs.retain(|(job, _)| numbers.contains(&job.id.sequence()));
-        if filter.is_descending {
+        if range.is_descending {
             jobs.reverse();
         }
         let jobs = jobs.into_iter().map(|(job, standing)| JobView::new(job, standing));
-        Ok(jobs.take(filter.page_len()?).collect())
+        Ok(jobs.take(range.len()?).collect())
     }
 
     /// Counts the jobs in each state.

@@ -426,7 +426,7 @@ mod tests {
     const SECOND: Duration = Duration::from_secs(1);
 
     fn job(n: u32) -> JobId {
-        JobId::parse(&format!("t-{n:010}")).expect("valid task ID")
+        JobId::parse(&format!("t-{n:010}")).expect("valid job ID")
     }
 
     #[test]

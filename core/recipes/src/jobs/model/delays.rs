@@ -218,7 +218,7 @@ mod tests {
     fn timer(due: Option<DueTime>, after: Duration, server_ms: i64) -> Duration {
         let mut delays = Delays::default();
         let start = Instant::now();
-        let job = CompactId::parse("t-1").expect("valid task ID");
+        let job = CompactId::parse("t-1").expect("valid job ID");
         let before = Moment::from(start + due.expect("a delay").wait);
         delays.insert(job, before, due, start.into());
         let reading = ClockReading {

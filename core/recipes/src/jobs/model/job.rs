@@ -241,7 +241,7 @@ mod tests {
         ] {
             let head =
                 ResultHead { submitted_ms: 100, started_ms, ended_ms, ..ResultHead::default() };
-            let id = JobId::parse("t-0000000001").expect("valid task ID");
+            let id = JobId::parse("t-0000000001").expect("valid job ID");
             let data = encode(&head, b"");
             let found = FoundJob::new(id, Place::Done, String::new(), data, Stat::default());
             assert_eq!((found.head.history.started_ms, found.ended_ms.unwrap_or(0)), expected);

@@ -121,8 +121,8 @@ impl TaskOptions {
         TaskOptions::default()
     }
 
-    /// Names the task that runs the job, in at most 255 bytes. Only a worker that has this
-    /// task receives the job. By default, a worker's unnamed task runs it.
+    /// Names the job's task, in at most 255 bytes. Only a worker that has this
+    /// task receives the job. By default, a worker's handler for unnamed jobs runs it.
     pub fn name(self, name: impl Into<String>) -> TaskOptions {
         TaskOptions { name: Some(name.into()), ..self }
     }
@@ -404,7 +404,7 @@ impl TaskOptions {
     /// Rejects the options that only apply to a single submission.
     pub(crate) fn check_schedulable(&self) -> Result<(), Error> {
         if self.delay_ms > 0 || self.not_before_ms.is_some() {
-            let message = "a schedule cannot set delay_ms or not_before_ms: each of its tasks is \
+            let message = "a schedule cannot set delay_ms or not_before_ms: each of its jobs is \
                            submitted when it is due";
             return Err(invalid_argument(message));
         }
@@ -526,7 +526,7 @@ impl TaskOptions {
     pub(crate) fn key_policy(&self) -> Result<KeyPolicy, Error> {
         let until = self.key_lifetime()?;
         if self.replace && self.key.is_none() {
-            return Err(invalid_argument("replace needs a key, which names the task to replace"));
+            return Err(invalid_argument("replace needs a key, which names the job to replace"));
         }
         // The replaced job keeps its ID, so it could be older than its inputs and close a cycle.
         if self.replace && self.has_inputs() {
@@ -599,7 +599,7 @@ impl TaskOptions {
         }
         if let Some(need) = self.needs.iter().find(|need| KeyLimit::from_need(need).is_some()) {
             return Err(invalid_argument(format!(
-                "needs has the entry {need:?}, which is a limit; a task may have one limit, set \
+                "needs has the entry {need:?}, which is a limit; a job may have one limit, set \
                  with max_running or max_starts"
             )));
         }
@@ -676,7 +676,7 @@ impl TaskOptions {
 }
 
 fn input_id(job: &str) -> Result<CompactId, Error> {
-    let invalid = || format!("invalid input {job:?}: a task ID is \"t-\" followed by its number");
+    let invalid = || format!("invalid input {job:?}: a job ID is \"t-\" followed by its number");
     CompactId::parse(job).ok_or_else(|| invalid_argument(invalid()))
 }
 
@@ -685,7 +685,7 @@ fn count_inputs(links: &Links) -> Result<usize, Error> {
     let count = links.inputs().len();
     if count > MAX_INPUTS {
         return Err(invalid_argument(format!(
-            "the task has {count} inputs, but the limit is {MAX_INPUTS}"
+            "the job has {count} inputs, but the limit is {MAX_INPUTS}"
         )));
     }
     Ok(count)

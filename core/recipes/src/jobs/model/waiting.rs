@@ -14,19 +14,6 @@ pub(crate) const MAX_WORKERS_READ: usize = 256;
 /// The maximum number of assignments that a reader examines.
 pub(crate) const MAX_ASSIGNMENTS_READ: usize = 4_096;
 
-/// The nouns in which a reason is written.
-#[derive(Clone, Copy)]
-pub(crate) struct Vocabulary {
-    job: &'static str,
-    task: &'static str,
-}
-
-impl Vocabulary {
-    /// The words of the SDKs and the command line.
-    pub(crate) const QUEUE: Vocabulary = Vocabulary { job: "task", task: "function" };
-    pub(crate) const CONSOLE: Vocabulary = Vocabulary { job: "job", task: "task" };
-}
-
 /// The reason why a job is not running.
 #[derive(Debug)]
 pub(crate) struct WaitReason {
@@ -44,22 +31,15 @@ impl WaitReason {
 
     /// Returns the reason of a job that has taken its key from one that runs on `worker`.
     pub(crate) fn follows(earlier: &JobId, worker: &str) -> WaitReason {
-        WaitReason::follows_in(Vocabulary::QUEUE, earlier, worker)
-    }
-
-    /// Like [`WaitReason::follows`], in the given words.
-    pub(crate) fn follows_in(words: Vocabulary, earlier: &JobId, worker: &str) -> WaitReason {
-        let Vocabulary { job, .. } = words;
         WaitReason::expected(format!(
-            "the {job} waits for the handler of {earlier}, which had its key, to return on \
+            "the job waits for the handler of {earlier}, which had its key, to return on \
              worker {worker}"
         ))
     }
 
-    fn restarting(words: Vocabulary, worker: &str) -> WaitReason {
-        let Vocabulary { job, .. } = words;
+    fn restarting(worker: &str) -> WaitReason {
         let reason =
-            format!("the {job} waits for its cancelled handler to return on worker {worker}");
+            format!("the job waits for its cancelled handler to return on worker {worker}");
         WaitReason::expected(reason)
     }
 
@@ -72,7 +52,7 @@ impl WaitReason {
         wait.filter(|wait| !wait.is_queued).map(|wait| wait.reason).unwrap_or_default()
     }
 
-    fn queued(reason: String) -> WaitReason {
+    fn queued(reason: impl Into<String>) -> WaitReason {
         WaitReason { is_queued: true, ..WaitReason::expected(reason) }
     }
 }
@@ -159,8 +139,7 @@ impl Restrictions {
     }
 
     /// Returns why a job has to wait, or `None` if its limits have room.
-    fn explain_limits(&self, words: Vocabulary, head: &JobHead) -> Option<String> {
-        let Vocabulary { job, .. } = words;
+    fn explain_limits(&self, head: &JobHead) -> Option<String> {
         let [own, of_task] = Restrictions::limits(head, &self.control);
         let [own_usage, task_usage] = &self.usage;
         if let Some(counted) = of_task.filter(|counted| task_usage.exhausts(&counted.limit)) {
@@ -171,7 +150,7 @@ impl Restrictions {
         }
         let limit = own.filter(|counted| own_usage.exhausts(&counted.limit))?.limit;
         let cancelled = own_usage.describe_cancelled(&limit);
-        Some(format!("the {job} waits for its limit of {limit}{cancelled}"))
+        Some(format!("the job waits for its limit of {limit}{cancelled}"))
     }
 }
 
@@ -186,57 +165,37 @@ impl JobHead {
 ///
 /// `workforce` and `restrictions` matter only for a due job.
 pub(crate) fn explain(
-    job: &FoundJob,
-    standing: Standing,
-    workforce: &Workforce,
-    restrictions: &Restrictions,
-) -> Option<WaitReason> {
-    explain_in(Vocabulary::QUEUE, job, standing, workforce, restrictions)
-}
-
-/// Like [`explain`], in the given words.
-pub(crate) fn explain_in(
-    words: Vocabulary,
     found: &FoundJob,
     standing: Standing,
     workforce: &Workforce,
     restrictions: &Restrictions,
 ) -> Option<WaitReason> {
-    let Vocabulary { job, .. } = words;
     let head = &found.head;
     Some(match standing {
         Standing::Blocked { input, done } => {
             let input = input.expand();
             WaitReason::expected(match head.awaited().len() {
                 _ if head.options.links.forward().is_some() => {
-                    format!("the {job} has returned the output of {input}, and waits for it")
+                    format!("the job has returned the output of {input}, and waits for it")
                 }
-                1 => format!("the {job} waits for input {input}"),
+                1 => format!("the job waits for input {input}"),
                 all => {
-                    format!("the {job} waits for input {input}; {done} of {all} inputs are done")
+                    format!("the job waits for input {input}; {done} of {all} inputs are done")
                 }
             })
         }
-        Standing::Delayed { .. } => WaitReason::expected(format!("the {job} is not due yet")),
-        Standing::Due { .. } => explain_due(words, head, workforce, restrictions),
-        Standing::Offered => {
-            WaitReason::expected(format!("the worker has not started the {job} yet"))
+        Standing::Delayed { .. } => WaitReason::expected("the job is not due yet"),
+        Standing::Due { .. } => explain_due(head, workforce, restrictions),
+        Standing::Offered => WaitReason::expected("the worker has not started the job yet"),
+        Standing::Orphaned { .. } => {
+            WaitReason::expected("the worker has vanished, and the job has not been reclaimed yet")
         }
-        Standing::Orphaned { .. } => WaitReason::expected(format!(
-            "the worker has vanished, and the {job} has not been reclaimed yet"
-        )),
-        Standing::Restarting => WaitReason::restarting(words, &found.worker),
+        Standing::Restarting => WaitReason::restarting(&found.worker),
         Standing::Running | Standing::Done | Standing::Failed | Standing::Cancelled => return None,
     })
 }
 
-fn explain_due(
-    words: Vocabulary,
-    head: &JobHead,
-    workforce: &Workforce,
-    restrictions: &Restrictions,
-) -> WaitReason {
-    let Vocabulary { job, .. } = words;
+fn explain_due(head: &JobHead, workforce: &Workforce, restrictions: &Restrictions) -> WaitReason {
     let Workforce { is_paused, has_master, registered, workers } = workforce;
     let can_run =
         |worker: &&RegisteredWorker| head.options.needs.are_met_by(&worker.head.abilities);
@@ -247,7 +206,7 @@ fn explain_due(
     // A statement about every worker needs the registrations of all of them.
     let knows_all = *registered <= MAX_WORKERS_READ;
     let has_limit = head.options.key_limit.is_some() || !restrictions.control.limit().is_empty();
-    let reached_limit = restrictions.explain_limits(words, head);
+    let reached_limit = restrictions.explain_limits(head);
     let has_handler = |worker: &&RegisteredWorker| head.awaits_handler([&worker.head].into_iter());
 
     if *is_paused {
@@ -257,38 +216,35 @@ fn explain_due(
     } else if *registered == 0 {
         WaitReason::unserved("no worker is registered")
     } else if knows_all && capable.is_empty() {
-        WaitReason::unserved(describe_unmet_needs(words, &head.options.needs))
+        WaitReason::unserved(describe_unmet_needs(&head.options.needs))
     } else if knows_all && all(|worker| worker.is_paused) {
-        WaitReason::unserved(format!("every worker that can run the {job} is paused"))
+        WaitReason::unserved("every worker that can run the job is paused")
     } else if !has_master && all(|worker| worker.head.capacity > 0) {
         // A worker that claims its own jobs has capacity 0 and needs no master.
-        WaitReason::unserved(format!("no master is running to assign the {job}"))
+        WaitReason::unserved("no master is running to assign the job")
     } else if !has_master && has_limit {
-        WaitReason::unserved(format!(
-            "no master is running, and a {job} with a limit cannot be claimed"
-        ))
+        WaitReason::unserved("no master is running, and a job with a limit cannot be claimed")
     } else if has_limit && reached_limit.is_none() && all(|worker| worker.head.capacity == 0) {
-        WaitReason::unserved(format!(
-            "a {job} with a limit must be assigned by a master, but the workers that can run it \
-             claim their {job}s or are paused"
-        ))
+        WaitReason::unserved(
+            "a job with a limit must be assigned by a master, but the workers that can run it \
+             claim their jobs or are paused",
+        )
     } else if let Some(worker) = workers.iter().find(has_handler) {
-        WaitReason::restarting(words, &worker.id)
+        WaitReason::restarting(&worker.id)
     } else if let Some(reason) = reached_limit {
         WaitReason::expected(reason)
     } else if knows_all && all(|worker| worker.is_paused || worker.is_full()) {
-        WaitReason::queued(format!("every worker that can run the {job} is busy"))
+        WaitReason::queued("every worker that can run the job is busy")
     } else {
-        WaitReason::queued(format!("the {job} waits for its turn"))
+        WaitReason::queued("the job waits for its turn")
     }
 }
 
 /// Returns the message which explains that no worker has the abilities that a job needs.
-fn describe_unmet_needs(words: Vocabulary, needs: &Needs) -> String {
-    let Vocabulary { job, task } = words;
+fn describe_unmet_needs(needs: &Needs) -> String {
     match (needs.task(), needs.as_slice()) {
-        (_, []) => format!("no worker has a {task} for {job}s without a name"),
-        (name, [_]) if !name.is_empty() => format!("no worker has the {task} {name}"),
+        (_, []) => "no worker has a task for jobs without a name".to_owned(),
+        (name, [_]) if !name.is_empty() => format!("no worker has the task {name}"),
         (_, all) => format!("no worker has all required abilities: {}", all.join(", ")),
     }
 }

@@ -80,7 +80,7 @@ impl JobBatch {
             || names.iter().any(|name| parent.is_none() || parent_of(name) != parent)
         {
             return Err(invalid_argument(format!(
-                "{calls} calls need as many receipts of one task"
+                "{calls} calls need as many receipts of one job"
             )));
         }
         for ((_, options), call) in self.jobs.iter_mut().zip(&self.order.call_of_job) {

@@ -316,6 +316,6 @@ pub(crate) fn revocation_reason(
         {
             return (last.cause, last.reason);
         }
-        (Cause::Vanished, "the task is no longer assigned to this worker".to_owned())
+        (Cause::Vanished, "the job is no longer assigned to this worker".to_owned())
     }
 }

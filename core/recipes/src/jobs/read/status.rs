@@ -27,6 +27,7 @@ use crate::jobs::layout::{Layout, RecordKind};
 use crate::jobs::model::job::{FoundJob, Place};
 use crate::jobs::model::offers::RECORD_DELAY;
 use crate::jobs::model::state::{Facts, Holder, Inputs, Standing, classify};
+use crate::jobs::model::view::JobView;
 use crate::jobs::model::waiting::{
     MAX_WORKERS_READ, RegisteredWorker, Restrictions, WaitReason, Workforce, explain,
 };
@@ -37,45 +38,12 @@ use crate::jobs::read::succession::followed;
 use crate::jobs::record::compact::CompactId;
 use crate::jobs::record::starts::StartRecord;
 use crate::jobs::record::task_control::TaskControl;
-use crate::jobs::record::{Cause, JobHead, JobId, worker_head};
+use crate::jobs::record::{JobHead, JobId, worker_head};
 
 /// The maximum number of records that are read concurrently.
 pub(crate) const MAX_IN_FLIGHT: usize = 64;
 /// The longest time for which one reader waits for the start records of ordinary assignments.
 const START_PATIENCE: Duration = Duration::from_millis(100);
-
-/// The state of a job and its most recent failure.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct JobStatus {
-    /// The ID of the job.
-    pub job: JobId,
-    /// The current state of the job.
-    pub state: Place,
-    /// The attempt number, starting at 1, or 0 if unknown. It refers to the next attempt of a
-    /// waiting job, the current attempt of an assigned job, and the last attempt of a finished
-    /// job.
-    pub attempt: u32,
-    /// The ID of the worker that holds or finished the job. Empty if there is none.
-    pub worker: String,
-    /// The cause and reason of the dead letter. For an unfinished job, this describes the failure
-    /// of the previous attempt.
-    pub setback: Option<(Cause, String)>,
-    /// A description of why a waiting job has not been assigned. For example, an input is not
-    /// done, the job is not due, the queue is paused, or its limit is reached, or no worker can
-    /// run it. Empty if the job is only waiting for its turn. For an assigned job, this is empty
-    /// while the worker is running the job.
-    pub waits_for: String,
-}
-
-impl JobStatus {
-    pub(crate) fn new(found: FoundJob, wait: Option<WaitReason>) -> JobStatus {
-        let state = found.state();
-        let FoundJob { id: job, worker, head, .. } = found;
-        let setback = head.history.last_failure.map(|last| (last.cause, last.reason));
-        let waits_for = WaitReason::obstacle(wait);
-        JobStatus { job, state, attempt: head.attempt, worker, setback, waits_for }
-    }
-}
 
 /// The worker that a session has last found able to run each task. Programs poll the status of
 /// a job, and in a routed fleet most other workers cannot run it.
@@ -113,6 +81,13 @@ impl StateReader {
         let location = retry_on_disconnect(&self.client, || locate(&self.client, &self.layout, id));
         let found = location.await?.map(|location| location.decode(id.clone()));
         Ok(found.filter(|found| !found.is_deleted()))
+    }
+
+    /// Describes a job, or returns `None` if it does not exist.
+    pub(crate) async fn describe(&self, id: &JobId) -> Result<Option<JobView>, Error> {
+        let Some(found) = self.find(id).await? else { return Ok(None) };
+        let (standing, wait) = self.explain(&found).await?;
+        Ok(Some(JobView::new(found, standing).waiting_for(wait)))
     }
 
     /// Pairs each job with its state. The facts about all of them are read concurrently.

@@ -156,7 +156,7 @@ impl Waiters {
         loop {
             let found = driven(client, self.search(client, layout, job)).await?;
             let Some(found) = found.filter(|found| !found.is_deleted(job)) else {
-                let message = format!("task {job} does not exist or was forgotten");
+                let message = format!("job {job} does not exist or was forgotten");
                 return Err(Error::new(NoNode, message).with_path(layout.job(job)));
             };
             if let Some(letter) = found.marked(job).and_then(|marked| marked.pending_letter()) {

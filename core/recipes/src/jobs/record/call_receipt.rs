@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     fn attempt() -> CallReceipts {
-        CallReceipts::new(JobId::parse("t-07").expect("valid task ID"))
+        CallReceipts::new(JobId::parse("t-07").expect("valid job ID"))
     }
 
     fn take(receipts: &mut CallReceipts, payload: &str) -> String {

@@ -57,7 +57,7 @@ impl CompactId {
         }
         name[start - 2..start].copy_from_slice(b"t-");
         let name = str::from_utf8(&name[start - 2..]).ok();
-        name.and_then(JobId::parse).expect("digits form a valid task ID")
+        name.and_then(JobId::parse).expect("digits form a valid job ID")
     }
 }
 
@@ -70,7 +70,7 @@ impl Serialize for CompactId {
 impl<'de> Deserialize<'de> for CompactId {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<CompactId, D::Error> {
         let name = String::deserialize(deserializer)?;
-        CompactId::parse(&name).ok_or_else(|| D::Error::custom(format!("invalid task ID {name:?}")))
+        CompactId::parse(&name).ok_or_else(|| D::Error::custom(format!("invalid job ID {name:?}")))
     }
 }
 
@@ -126,7 +126,7 @@ mod tests {
         let largest = "9".repeat(19);
         let digits = ["0", "9", "00", "0000000000", "2147483648", "10000000000", &largest];
         let names = digits.map(|digits| format!("t-{digits}"));
-        let ids = names.each_ref().map(|name| CompactId::parse(name).expect("valid task ID"));
+        let ids = names.each_ref().map(|name| CompactId::parse(name).expect("valid job ID"));
         assert_eq!(ids.map(|id| id.expand().to_string()), names);
         assert!(ids.is_sorted());
         for name in ["t-", "t-1a", "t-+1", "x-1", &format!("t-{largest}0")] {

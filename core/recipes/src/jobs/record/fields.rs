@@ -95,7 +95,7 @@ impl<'de> Visitor<'de> for HeadVisitor {
     type Value = JobHead;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the header of a task")
+        f.write_str("the header of a job")
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<JobHead, A::Error> {

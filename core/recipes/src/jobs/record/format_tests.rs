@@ -38,7 +38,7 @@ const JOB: &str = r#"{
 type Flag<H> = (&'static str, fn(&mut H));
 
 fn id(name: &str) -> CompactId {
-    CompactId::parse(name).expect("valid task ID")
+    CompactId::parse(name).expect("valid job ID")
 }
 
 fn options() -> StoredOptions {

@@ -219,7 +219,7 @@ mod tests {
 
     #[test]
     fn links_keep_their_stored_form() {
-        let id = |name| CompactId::parse(name).expect("valid task ID");
+        let id = |name| CompactId::parse(name).expect("valid job ID");
         let links = Links::from(Stored {
             outputs: vec![(9, id("t-01"))],
             outcomes: vec![id("t-01")],

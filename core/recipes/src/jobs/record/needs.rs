@@ -23,10 +23,10 @@ const LIMIT_PREFIX: &str = "limit:";
 const LINKS_PREFIX: &str = "workflow:";
 
 /// The suffix that marks an ability as a task. An ability that consists only of this suffix
-/// stands for the task that runs unnamed jobs.
+/// stands for the handler of unnamed jobs.
 const TASK_SUFFIX: &str = "()";
 
-/// Returns the ability that represents the task `name`. Jobs for this function list the same
+/// Returns the ability that represents the task `name`. Jobs of this task list the same
 /// string in their needs.
 pub(crate) fn task_ability(name: &str) -> String {
     format!("{name}{TASK_SUFFIX}")
@@ -223,7 +223,7 @@ mod tests {
 
     #[test]
     fn task_limit_and_links_are_stored_as_sorted_entries() {
-        let id = |name| CompactId::parse(name).expect("valid task ID");
+        let id = |name| CompactId::parse(name).expect("valid job ID");
         let mut head = JobHead { attempt: 1, ..JobHead::default() };
         let limit = KeyLimit { key: "a()".to_owned(), max_running: 3, ..KeyLimit::default() };
         head.options.needs = Needs::new("sum", &list(&["gpu", "x86"]));

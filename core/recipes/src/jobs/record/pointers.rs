@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     fn positions(payload: &str, pointers: &[&str]) -> Result<Vec<usize>, String> {
-        let job = CompactId::parse("t-1").expect("valid task ID");
+        let job = CompactId::parse("t-1").expect("valid job ID");
         let inputs: Vec<_> = pointers.iter().map(|pointer| (*pointer, job)).collect();
         Ok(find_placeholders(payload.as_bytes(), &inputs)?
             .into_iter()

@@ -105,7 +105,7 @@ pub(crate) enum Setting {
 pub(crate) struct LimitRecord {
     #[serde(flatten)]
     pub(crate) limit: TaskLimit,
-    /// The tasks whose tasks count together, such as a task's current and former names. It is
+    /// The tasks whose jobs count together, such as a task's current and former names. It is
     /// empty if the task has the limit to itself.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) names: Vec<String>,

@@ -97,7 +97,7 @@ where
 }
 
 fn warn_skipped(job: &JobId, error: &Error) {
-    tracing::warn!(%error, task = %job, "cannot submit the on_failure task; skipping it");
+    tracing::warn!(%error, task = %job, "cannot submit the on_failure job; skipping it");
 }
 
 /// Returns the description of a failure that other jobs receive.
@@ -130,7 +130,7 @@ mod tests {
             "attempts":2,"cause":"failed","error_type":"OSError","id":"t-0000000007",
             "name":"resize","reason":"OSError: no route"
         }]}"#;
-        let job = FailureJob::of(&JobId::from_sequence(7), &read(letter)).expect("a linked task");
+        let job = FailureJob::of(&JobId::from_sequence(7), &read(letter)).expect("a linked job");
         assert_eq!(serde_json::from_slice::<Value>(&job.payload).ok(), Some(read(payload)));
     }
 }

@@ -235,7 +235,7 @@ pub(crate) fn end_of_replaced(successor: Option<&JobId>) -> Settlement {
         None => Settlement::Failed(AttemptFailure {
             cause: Cause::Cancelled,
             error_type: Some(String::new()),
-            ..Failure::fatal("a later task with its key has replaced it").into()
+            ..Failure::fatal("a later job with its key has replaced it").into()
         }),
     }
 }
@@ -251,7 +251,7 @@ impl HeldJob {
             Ok(Some((_, Some(holder)))) if holder == self.job => return Ok(()),
             Ok(found) => end_of_replaced(found.and_then(|(_, holder)| holder).as_ref()),
             Err(error) if classify(&error) == ErrorClass::Rejected => {
-                Failure::from(format!("cannot read the task's key: {error}")).without_exception()
+                Failure::from(format!("cannot read the job's key: {error}")).without_exception()
             }
             Err(error) => return Err(Unresolved::Interrupted(error)),
         };

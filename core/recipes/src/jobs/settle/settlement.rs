@@ -693,7 +693,7 @@ impl HeldJob {
     pub(crate) fn claim_lost_error(&self) -> Error {
         claim_lost(
             &self.path(),
-            format!("task {} is no longer assigned to {}", self.job, self.worker),
+            format!("job {} is no longer assigned to {}", self.job, self.worker),
         )
     }
 

@@ -139,7 +139,7 @@ impl CallReceiptStore<'_> {
 
     fn ended_error(&self) -> Error {
         let CallReceiptStore { layout, parent, .. } = self;
-        let message = format!("task {parent} has submit_once and is no longer running");
+        let message = format!("job {parent} has submit_once and is no longer running");
         claim_lost(&layout.receipts_of(parent), message)
     }
 
@@ -147,7 +147,7 @@ impl CallReceiptStore<'_> {
     pub(crate) async fn record(&self, jobs: Vec<(String, JobId)>) {
         let write = |(name, job): (String, JobId)| async move {
             if let Err(error) = self.write(&name, &job).await {
-                tracing::debug!(%error, task = %job, "cannot write the task ID to its receipt");
+                tracing::debug!(%error, task = %job, "cannot write the job ID to its receipt");
             }
         };
         stream::iter(jobs).for_each_concurrent(window(self.client, MAX_IN_FLIGHT), write).await;

@@ -182,7 +182,7 @@ impl DiscardLog {
             Err(error) if classify(&error) != ErrorClass::Rejected => return Err(error),
             Err(error) if !std::mem::replace(&mut pending.has_warned, true) => tracing::warn!(
                 %error,
-                "cannot record that deleted tasks did not succeed; a task that is later submitted \
+                "cannot record that deleted jobs did not succeed; a job that is later submitted \
                  after one of them will run"
             ),
             _ => {}

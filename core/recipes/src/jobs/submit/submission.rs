@@ -409,7 +409,7 @@ impl<'a> Submission<'a> {
 
     fn unknown_outcome_error(&self, reason: &str) -> Error {
         let message =
-            format!("the reply to a submit was lost and the task cannot be found; {reason}");
+            format!("the reply to a submit was lost and the job cannot be found; {reason}");
         Error::new(ConnectionLoss, message).with_path(self.layout.jobs())
     }
 
@@ -535,8 +535,8 @@ mod tests {
         };
         let stale = Sequencer::default();
         let fresh = Sequencer::default();
-        submit(&stale, String::new(), 1).await.expect("task number 0 should be allowed");
-        submit(&fresh, String::new(), 1).await.expect("task number 1 should be allowed");
+        submit(&stale, String::new(), 1).await.expect("job number 0 should be allowed");
+        submit(&fresh, String::new(), 1).await.expect("job number 1 should be allowed");
         // `stale` does not know of the second job, so its submissions create a job and only then
         // detect that the number is too high. Those of `fresh` fail before they create a job.
         for sequencer in [&stale, &fresh] {

@@ -60,7 +60,7 @@ pub struct Assignment {
     /// The fencing token, which increases each time the job is assigned. Different jobs can have
     /// the same token.
     pub token: i64,
-    /// The name of the task that should run the job. Empty if the job has no name.
+    /// The name of the job's task. Empty if the job has no name.
     pub name: String,
 }
 

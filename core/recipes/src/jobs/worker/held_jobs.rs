@@ -218,14 +218,14 @@ impl HeldJobs {
                 tracing::warn!(
                     task = %job,
                     worker,
-                    "the handler of a revoked task is still running and occupies a slot"
+                    "the handler of a revoked job is still running and occupies a slot"
                 );
             }
             stalled_ticks = if self.read(JobTable::is_stalled) { stalled_ticks + 1 } else { 0 };
             if stalled_ticks == TICKS_BEFORE_WARNING {
                 tracing::warn!(
                     worker,
-                    "the application does not start its tasks; they have returned to the queue"
+                    "the application does not start its jobs; they have returned to the queue"
                 );
             }
             if !self.read(JobTable::surplus).is_empty() {

@@ -227,7 +227,7 @@ impl HostHandle {
     /// Returns the same errors as [`crate::Worker::progress`].
     pub async fn progress(&self, held: &impl JobRef, data: &[u8]) -> Result<(), Error> {
         let job = held.job();
-        check_size_limit(format_args!("the progress of task {job}"), data, MAX_PROGRESS)?;
+        check_size_limit(format_args!("the progress of job {job}"), data, MAX_PROGRESS)?;
         let found = self.inspect(held, |held_job, client| (held_job.clone(), client.clone()));
         let (held_job, client) = found.ok_or_else(|| self.not_held_error(job))?;
         match held_job.progress(&client, data).await {
@@ -244,5 +244,5 @@ impl HostHandle {
 }
 
 fn not_held_error(layout: &Layout, worker: &str, job: &JobId) -> Error {
-    claim_lost(&layout.assignment(worker, job), format!("task {job} is not held by this worker"))
+    claim_lost(&layout.assignment(worker, job), format!("job {job} is not held by this worker"))
 }

@@ -136,7 +136,7 @@ mod tests {
         prefetch.tick(slots, 0, false);
         let depth = prefetch.depth();
         prefetch.tick(slots, 0, false);
-        assert_eq!(prefetch.depth(), 0, "a tick without finished tasks ends prefetching");
+        assert_eq!(prefetch.depth(), 0, "a tick without finished jobs ends prefetching");
         depth
     }
 

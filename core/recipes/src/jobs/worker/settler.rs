@@ -194,7 +194,7 @@ impl Settler {
         failing.await.err().filter(is_rejection).inspect(|error| {
             let job = &held_job.job;
             let effect = "it is held until the worker stops";
-            tracing::warn!(%error, task = %job, "cannot fail a task; {effect}");
+            tracing::warn!(%error, task = %job, "cannot fail a job; {effect}");
         })
     }
 

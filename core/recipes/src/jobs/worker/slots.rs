@@ -234,7 +234,7 @@ impl Slots {
             }
         }
 
-        assert_eq!(self.queued.len(), queued, "the queued tasks");
+        assert_eq!(self.queued.len(), queued, "the queued jobs");
         assert_eq!(Vec::from_iter(self.limit_keys.keys()), revoked, "the handlers with limit keys");
         assert_eq!(Vec::from_iter(self.awaited_since.keys()), revoked, "the revoked handlers");
         assert_eq!(

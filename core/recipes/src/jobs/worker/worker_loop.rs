@@ -266,7 +266,7 @@ impl WorkerLoop {
                 if failed_checks == 2 {
                     let worker = &self.options.id;
                     let root = self.layout.root();
-                    let effect = "this worker receives no tasks";
+                    let effect = "this worker receives no jobs";
                     tracing::warn!(worker, root, "no master is running; {effect}");
                 }
             }

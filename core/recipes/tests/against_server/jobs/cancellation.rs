@@ -28,7 +28,7 @@ async fn cancelled_waiting_job_is_never_claimed() {
     assert!(!queue.cancel(&first, "again").await.expect("cancel"));
     claim.complete(Bytes::new()).await.expect("commit the result");
     assert!(!queue.cancel(&second, "late").await.expect("cancel"));
-    let unknown = JobId::parse("t-0000099999").expect("valid task ID");
+    let unknown = JobId::parse("t-0000099999").expect("valid job ID");
     assert!(!queue.cancel(&unknown, "nobody").await.expect("handle a missing task"));
     assert!(queue.result(&second).await.expect("get the result").result.is_ok());
 }

@@ -299,7 +299,7 @@ async fn master_and_workers_wait_for_room_and_purge_makes_it() {
     team.leave_no_room("countHardLimit", 0).await;
     let mut warnings = Warnings::collect();
     let raise = async {
-        warnings.wait_for("cannot claim a task").await;
+        warnings.wait_for("cannot claim a job").await;
         team.set_limit("countHardLimit", 100).await;
     };
     let abilities = ["gpu".to_owned()];

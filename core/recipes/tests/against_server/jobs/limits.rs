@@ -41,7 +41,7 @@ impl ServedQueue {
         self.worker.complete(&later, Bytes::new()).await.expect("commit the result");
         let status = self.queue.status(job).await.expect("get the status").expect("find the task");
         assert_eq!(status.state, Place::Waiting);
-        assert!(status.waits_for.starts_with("the task waits for its limit"), "{status:?}");
+        assert!(status.waits_for.starts_with("the job waits for its limit"), "{status:?}");
     }
 }
 
@@ -164,7 +164,7 @@ async fn cancelled_job_counts_until_its_handler_returns() {
     let later = setup.submit(1, &TaskOptions::new()).await.remove(0);
     assert_eq!(start_next_offer(&setup.worker).await.task, later);
     let status = setup.queue.status(&jobs[1]).await.expect("get the status").expect("find it");
-    let reason = "the task waits for its limit of 1 running for key \"acme\"; a cancelled handler \
+    let reason = "the job waits for its limit of 1 running for key \"acme\"; a cancelled handler \
                   has not returned on worker w";
     assert_eq!(status.waits_for, reason);
     setup.worker.host().free_slot(&handler);

@@ -354,7 +354,7 @@ async fn failing_job_becomes_a_dead_letter() {
     let acl = pinfold_client::Acl::open_unsafe();
     let mode = pinfold_client::CreateMode::Persistent;
     client.create(&path, "junk", mode, &acl).await.expect("create an invalid task");
-    let junk = pinfold_recipes::JobId::parse("t-9999999999").expect("valid task ID");
+    let junk = pinfold_recipes::JobId::parse("t-9999999999").expect("valid job ID");
     let result = queue.result(&junk).await.expect("get the dead letter");
     assert!(result.result.expect_err("task failed").starts_with("not a record"));
 }

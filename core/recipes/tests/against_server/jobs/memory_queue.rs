@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Client, Error};
-use pinfold_recipes::internal::inspect::{JobFilter, JobReader, JobSelection, JobView};
+use pinfold_recipes::internal::inspect::{JobQuery, JobReader, JobSelection, JobView, PageRange};
 use pinfold_recipes::internal::testing::{Agenda, MemoryQueue, Step};
 use pinfold_recipes::internal::{HandlerOutcome, JobBatch};
 use pinfold_recipes::{
@@ -68,7 +68,7 @@ struct Ids(Vec<JobId>);
 impl Ids {
     fn job(&mut self, id: &str) -> Job {
         self.0.iter().position(|known| known.as_str() == id).unwrap_or_else(|| {
-            self.0.push(JobId::parse(id).expect("a task ID"));
+            self.0.push(JobId::parse(id).expect("a job ID"));
             self.0.len() - 1
         })
     }
@@ -307,14 +307,15 @@ impl Queues {
 
     /// Waits until the master has brought the real queue into the state of the model.
     async fn compare(&mut self) {
-        let names = Vec::new();
-        let all = JobFilter { state: None, names, after: None, is_descending: false, limit: 1_000 };
-        self.jobs = self.model_ids.describe(self.model.jobs(&all).expect("a valid filter"));
+        let all = JobQuery::default();
+        let range = PageRange { after: None, is_descending: false, limit: 1_000 };
+        self.jobs = self.model_ids.describe(self.model.jobs(&all, &range).expect("a valid range"));
         assert_eq!(Vec::from_iter(self.ready.clone()), self.in_state("waiting"), "ready jobs");
         let deadline = Instant::now() + Duration::from_secs(20);
         loop {
             let reader = JobReader::open(&self.real).await.expect("open the queue");
-            let real = self.real_ids.describe(reader.jobs(&all).await.expect("list the jobs"));
+            let real =
+                self.real_ids.describe(reader.jobs(&all, &range).await.expect("list the jobs"));
             if real == self.jobs {
                 break;
             }

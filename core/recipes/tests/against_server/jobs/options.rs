@@ -37,7 +37,7 @@ async fn submit_later_job(client: &Client, root: &str) -> JobId {
     let mode = CreateMode::PersistentSequential;
     let created = client.create(&path, format!("{head}\npayload"), mode, &Acl::client_default());
     let path = created.await.expect("create the task").path;
-    path.rsplit('/').next().and_then(JobId::parse).expect("a task ID")
+    path.rsplit('/').next().and_then(JobId::parse).expect("a job ID")
 }
 
 #[tokio::test]

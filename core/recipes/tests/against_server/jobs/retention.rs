@@ -147,7 +147,7 @@ async fn count_limit_deletes_the_results_that_finished_first() {
     let _master =
         lead(&client, &root, MasterOptions { max_results: 2, ..MasterOptions::new("m") }).await;
     let number = older.as_str()[2..].parse::<u32>().expect("a task number") - 1;
-    let filled = JobId::parse(&format!("t-{number:010}")).expect("valid task ID");
+    let filled = JobId::parse(&format!("t-{number:010}")).expect("valid job ID");
     wait_until_deleted(&client, &root, &filled).await;
     claim.complete(Bytes::new()).await.expect("commit the result");
     wait_until_deleted(&client, &root, &older).await;

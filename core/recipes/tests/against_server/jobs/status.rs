@@ -87,7 +87,7 @@ async fn waiting_for_a_missing_job_fails_with_no_node() {
     let fixture = Fixture::start();
     let root = fixture.root("status");
     let queue = TaskQueue::new(fixture.client().await, &root);
-    let never = JobId::parse("t-0000000123").expect("valid task ID");
+    let never = JobId::parse("t-0000000123").expect("valid job ID");
     let error = queue.result(&never).await.expect_err("no such task");
     let path = format!("{root}/tasks/{never}");
     assert_eq!((error.code(), error.path()), (NO_NODE, Some(path.as_str())));
@@ -127,7 +127,7 @@ async fn status_explains_why_a_job_is_waiting() {
     let waits_for = async |job: &JobId| {
         queue.status(job).await.expect("get the status").expect("find the task").waits_for
     };
-    assert_eq!(waits_for(&late).await, "the task is not due yet");
+    assert_eq!(waits_for(&late).await, "the job is not due yet");
     assert_eq!(waits_for(&any).await, "no worker is registered");
     // Workers with default options generate distinct IDs.
     let workers = [WorkerOptions::default(), WorkerOptions::default()].map(|options| {
@@ -138,7 +138,7 @@ async fn status_explains_why_a_job_is_waiting() {
     let [first, second] = workers;
     let (first, second) = tokio::join!(first, second);
     assert_ne!(first.id(), second.id());
-    assert_eq!(waits_for(&paint).await, "no worker has the function paint");
+    assert_eq!(waits_for(&paint).await, "no worker has the task paint");
     assert!(waits_for(&any).await.starts_with("no master is running"));
     queue.pause().await.expect("pause");
     assert_eq!(waits_for(&any).await, "the queue is paused");

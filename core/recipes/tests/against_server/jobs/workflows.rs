@@ -123,7 +123,7 @@ fn stuck() -> TaskOptions {
 }
 
 fn id(number: usize) -> JobId {
-    JobId::parse(&format!("t-{number:010}")).expect("valid task ID")
+    JobId::parse(&format!("t-{number:010}")).expect("valid job ID")
 }
 
 #[tokio::test]
@@ -136,7 +136,7 @@ async fn job_waits_for_its_inputs_across_a_change_of_master() {
     let last = flow.submit(plain().priority(9).after([&total])).await;
     flow.complete(&first, "1").await;
     let running = flow.expect(&second).await;
-    let expected = format!("the task waits for input {second}; 1 of 2 inputs are done");
+    let expected = format!("the job waits for input {second}; 1 of 2 inputs are done");
     assert_eq!(flow.waits_for(&total).await, expected);
     flow.change_master(MasterOptions::new("next")).await;
     flow.worker.complete(&running, r#"{"n": 2.50}"#.into()).await.unwrap();
@@ -267,7 +267,7 @@ async fn invalid_inputs_are_rejected_and_leave_no_job() {
     for ((payload, options), expected) in [
         (gathering(&[id(77)], plain()), "input t-0000000077 does not exist or has expired"),
         (gathering(std::slice::from_ref(&expired), plain()), "does not exist or has expired"),
-        (gathering(&too_many, plain()), "the task has 10001 inputs, but the limit is 10000"),
+        (gathering(&too_many, plain()), "the job has 10001 inputs, but the limit is 10000"),
         ((Bytes::new(), plain().after(["job-1"])), "invalid input \"job-1\""),
         (("[1]".into(), plain().inputs([("/0", first.clone())])), "must have null at \"/0\""),
         ((large, plain().after([&first])), "the payload and the IDs of its 1 inputs"),

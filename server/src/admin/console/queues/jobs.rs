@@ -29,7 +29,7 @@ pub(super) fn parse_filter(query: &Query) -> Result<JobQuery, HttpError> {
     }
     Ok(JobQuery {
         states: states.map_err(|error| http_error(&error))?,
-        task: query.get("task").cloned(),
+        tasks: Vec::from_iter(query.get("task").cloned()),
         error: optional(query, "error").map(str::to_owned),
         message: query.get("message").cloned(),
         search: text.map(|text| TextSearch::new(text, scope)),

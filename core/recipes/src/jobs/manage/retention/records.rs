@@ -356,7 +356,7 @@ mod tests {
         let json = r#"{
             "task":{"id":"submission","key":"order-17","keep":1,"follows":"t-01","submitted":2}
         }"#;
-        let head = read::<RecordHead>(json).job.expect("the task of a dead letter");
+        let head = read::<RecordHead>(json).job.expect("the job of a dead letter");
         assert_eq!((&*head.id, &*head.key), ("submission", "order-17"));
         assert_eq!((head.keep_result_ms, head.submitted_ms), (1, 2));
         assert_eq!(head.follows, CompactId::parse("t-01"));

@@ -97,7 +97,7 @@ impl<'a> Exclusion<'a> {
                     format!("{holder} is an unfinished run of its schedule")
                 }
                 (Obstacle::Holder(holder), _) => format!("{holder} has its key"),
-                (Obstacle::Superseded, _) => "a later task with its key supersedes it".to_owned(),
+                (Obstacle::Superseded, _) => "a later job with its key supersedes it".to_owned(),
             }));
         }
         Ok(admissions)

@@ -31,7 +31,7 @@ impl BlockedRecords {
         for (job, (ready, _)) in &self.records {
             let is_blocked =
                 matches!(slots.get(*job), Some(Slot::Unread { source: Source::Block, .. }));
-            assert!(is_blocked, "{job:?} has a record among the blocked tasks");
+            assert!(is_blocked, "{job:?} has a record among the blocked jobs");
             bytes += size(ready);
         }
         assert_eq!(self.bytes, bytes, "the size of the blocked records");

@@ -37,7 +37,7 @@ impl Backlog {
                 assert!(is_scheduled, "no read is scheduled for {job:?}");
             }
         }
-        assert_eq!(self.rounds.unread(), first_reads, "the number of unread tasks");
+        assert_eq!(self.rounds.unread(), first_reads, "the number of unread jobs");
 
         let listed = self.listed.iter().flat_map(|listed| listed.jobs.keys());
         for job in self.unread.keys().chain(listed) {
@@ -57,8 +57,8 @@ impl Backlog {
         let mut cached_bytes = 0;
         for (job, metadata) in self.read_jobs() {
             let Some(pair) = metadata.pair else { continue };
-            let index = self.lanes.find(&metadata.profile.lane).expect("a due task has a lane");
-            let id = self.limit_keys.find(index, metadata).expect("a due task has a queue");
+            let index = self.lanes.find(&metadata.profile.lane).expect("a due job has a lane");
+            let id = self.limit_keys.find(index, metadata).expect("a due job has a queue");
             let lane = &self.lanes[index];
             let queue = lane.queue(id);
 
@@ -73,7 +73,7 @@ impl Backlog {
         }
 
         let lanes = || self.lanes.iter().map(|(_, lane)| lane);
-        assert_eq!(lanes().map(|lane| lane.len).sum::<usize>(), due, "the tasks in the lanes");
+        assert_eq!(lanes().map(|lane| lane.len).sum::<usize>(), due, "the jobs in the lanes");
         assert_eq!(
             lanes().map(|lane| lane.records.bytes).sum::<usize>(),
             cached_bytes,

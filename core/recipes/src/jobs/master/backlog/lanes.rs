@@ -107,13 +107,13 @@ impl Index<LaneIndex> for Lanes {
     type Output = Lane;
 
     fn index(&self, index: LaneIndex) -> &Lane {
-        self.get(index).expect("a lane exists while it has tasks")
+        self.get(index).expect("a lane exists while it has jobs")
     }
 }
 
 impl IndexMut<LaneIndex> for Lanes {
     fn index_mut(&mut self, index: LaneIndex) -> &mut Lane {
-        self.get_mut(index).expect("a lane exists while it has tasks")
+        self.get_mut(index).expect("a lane exists while it has jobs")
     }
 }
 

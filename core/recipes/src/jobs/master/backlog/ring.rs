@@ -57,7 +57,7 @@ pub(super) struct Ring {
 
 impl Ring {
     pub(super) fn place(&self, pair: PairId) -> ListedPlace {
-        self.pairs.get(pair).expect("a pair exists while it has tasks").place
+        self.pairs.get(pair).expect("a pair exists while it has jobs").place
     }
 
     /// Returns the pair of a task's jobs without a fairness key, if any of them is due.
@@ -116,13 +116,13 @@ impl Ring {
         let mut counts = FxHashMap::<PairId, usize>::default();
         for metadata in jobs {
             let Some(id) = metadata.pair else { continue };
-            assert_eq!(self.ids.get(&PairName::of(metadata)), Some(&id), "the pair of a task");
+            assert_eq!(self.ids.get(&PairName::of(metadata)), Some(&id), "the pair of a job");
             *counts.entry(id).or_default() += 1;
         }
 
         let stored: FxHashMap<_, _> =
             self.pairs.iter().map(|(id, pair)| (*id, pair.jobs)).collect();
-        assert_eq!(stored, counts, "the tasks of each pair");
+        assert_eq!(stored, counts, "the jobs of each pair");
         assert_eq!(self.ids.len(), self.pairs.len(), "the names of the pairs");
     }
 }

@@ -218,7 +218,7 @@ impl Profiles {
     pub(super) fn check_invariants(&self, jobs: usize) {
         let mut users = self.all.iter().map(|profile| Arc::strong_count(profile) - 1);
         assert_eq!(users.clone().sum::<usize>(), jobs, "the references to profiles");
-        assert!(users.all(|users| users > 0), "a profile has outlived its tasks");
+        assert!(users.all(|users| users > 0), "a profile has outlived its jobs");
     }
 
     #[cfg(test)]

@@ -60,7 +60,7 @@ impl Scheduler {
         }
 
         for name in self.unknown_tasks.check(&self.backlog, self.now) {
-            tracing::warn!(name, "no worker has a function with this name; its tasks are waiting");
+            tracing::warn!(name, "no worker has a task with this name; its jobs are waiting");
         }
         let reads = self.deadlines.next_reads().into_iter();
         out.extend(reads.map(|(worker, jobs)| Action::ReadStarts { worker, jobs }));

@@ -19,7 +19,7 @@ use crate::jobs::record::starts::StartRecord;
 use crate::jobs::record::{JobHead, Timeouts};
 
 fn job(n: u32) -> JobId {
-    JobId::parse(&format!("t-{n:010}")).expect("valid task ID")
+    JobId::parse(&format!("t-{n:010}")).expect("valid job ID")
 }
 
 fn ready(n: u32, generation: u64) -> Ready {
@@ -334,7 +334,7 @@ fn priority_takes_precedence_over_age() {
     for (n, priority) in [(1, 0), (2, 5), (3, -1), (4, 5)] {
         scheduler.submit(n, |ready| ready.head.options.priority = priority);
     }
-    assert!(scheduler.assigned().is_empty(), "a paused queue should assign no tasks");
+    assert!(scheduler.assigned().is_empty(), "a paused queue should assign no jobs");
     scheduler.on_event(QueueNode::Paused, EventKind::Deleted, &mut Vec::new());
     assert_eq!(scheduler.assigned(), [2, 4, 1, 3]);
 }
@@ -477,7 +477,7 @@ fn low_priority_job_does_not_starve() {
     scheduler.set_now(later);
     scheduler.tick(&mut Vec::new());
     let count = assignments_until(&mut scheduler, 2, higher);
-    assert!(count <= 32, "{count} other tasks were assigned first");
+    assert!(count <= 32, "{count} other jobs were assigned first");
 }
 
 /// A strategy that declines large jobs.
@@ -665,9 +665,9 @@ fn large_jobs_are_read_at_most_twice() {
             }
             fetches = backlog.next_reads(READY_BYTES);
         }
-        let first = take_next(&mut backlog, now).expect("the first task should be cached");
+        let first = take_next(&mut backlog, now).expect("the first job should be cached");
         assert_eq!(first.job, job(n));
         backlog.remove(&first.job);
     }
-    assert!(reads <= 2 * count as usize, "{reads} reads of {count} tasks");
+    assert!(reads <= 2 * count as usize, "{reads} reads of {count} jobs");
 }

@@ -7,7 +7,7 @@ use super::TaskOptions;
 use crate::jobs::record::key_limit::KeyLimit;
 
 impl TaskOptions {
-    /// Returns the name of the task, or `None` for a worker's unnamed task.
+    /// Returns the name of the task, or `None` for an unnamed job.
     pub fn get_name(&self) -> Option<&str> {
         self.name.as_deref()
     }

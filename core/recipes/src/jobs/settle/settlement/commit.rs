@@ -78,7 +78,7 @@ pub(super) fn log_dead_letter(layout: &Layout, job: &JobId, letter: &DeadHead) {
             attempt,
             worker,
             reason,
-            "a task became a dead letter"
+            "a job became a dead letter"
         );
     }
 }

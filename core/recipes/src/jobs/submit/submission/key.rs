@@ -334,7 +334,7 @@ pub(crate) fn complete_keys(client: &Client, keys: Vec<IncompleteKey>) {
             match retry_on_disconnect(client, || client.multi(key.transfer_ops(&id, &job))).await {
                 Ok(_) => key.applied(),
                 Err(error) => {
-                    tracing::debug!(%error, task = %job, "cannot write the task ID to its key")
+                    tracing::debug!(%error, task = %job, "cannot write the job ID to its key")
                 }
             }
         };

@@ -108,7 +108,7 @@ fn laps(parent: &Stat) -> u64 {
 }
 
 pub(super) fn numbers_exhausted(layout: &Layout) -> Error {
-    let message = "the queue has run out of task numbers; create another queue under a new root, \
+    let message = "the queue has run out of job numbers; create another queue under a new root, \
                    or use Pinfold servers that are all running and up to date";
     invalid_argument(message).with_path(layout.jobs())
 }

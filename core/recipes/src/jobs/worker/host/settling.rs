@@ -77,7 +77,7 @@ impl HostHandle {
 
     fn check_result(&self, held: &impl JobRef, result: &[u8]) -> Result<(), Error> {
         let job = held.job();
-        check_payload(&self.current.borrow(), format_args!("the result of task {job}"), result)
+        check_payload(&self.current.borrow(), format_args!("the result of job {job}"), result)
             .map_err(|error| error.with_path(self.layout.assignment(&self.id, job)))
     }
 

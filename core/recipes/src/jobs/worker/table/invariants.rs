@@ -19,13 +19,13 @@ impl JobTable {
         let keys = |is_in_set: fn(&Stage) -> bool| -> BTreeSet<_> {
             self.entries.values().filter(|entry| is_in_set(&entry.stage)).map(Entry::key).collect()
         };
-        assert_eq!(self.waiting, keys(|stage| matches!(stage, Stage::Waiting)), "waiting tasks");
+        assert_eq!(self.waiting, keys(|stage| matches!(stage, Stage::Waiting)), "waiting jobs");
         assert_eq!(
             self.starting,
             keys(|stage| matches!(stage, Stage::Starting(_))),
-            "starting tasks"
+            "starting jobs"
         );
-        assert_eq!(self.ready, keys(|stage| matches!(stage, Stage::Ready)), "ready tasks");
+        assert_eq!(self.ready, keys(|stage| matches!(stage, Stage::Ready)), "ready jobs");
 
         // More replies are awaited if a later assignment has replaced an entry that was settling.
         let settlements = self.entries.values().filter(|entry| entry.settling).count();

@@ -349,7 +349,7 @@ impl<'a> PendingReads<'a> {
     fn on_rejected(&self, outcome: Result<(), Error>) -> Result<(), Error> {
         match outcome {
             Err(error) if classify(&error) == ErrorClass::Rejected => {
-                tracing::warn!(%error, "cannot give back an unsupported task; skipping it");
+                tracing::warn!(%error, "cannot give back an unsupported job; skipping it");
                 Ok(())
             }
             outcome => outcome,
@@ -374,7 +374,7 @@ impl<'a> PendingReads<'a> {
         }));
     }
 
-    /// Declines a job because the worker has no task to run it.
+    /// Declines a job because the worker does not have its task.
     ///
     /// This happens if the master has chosen an earlier worker with the same ID.
     fn decline(&mut self, held_job: HeldJob) {

@@ -81,7 +81,7 @@ impl WorkerLoop {
                 // No master withdraws a started job from a live worker, so we must not give up.
                 let settled = held_job.settle_persistently(&client, &settlement, pending());
                 if let Err(error) = settled.await {
-                    tracing::debug!(%error, task = %held_job.job, "cannot return a stopped task");
+                    tracing::debug!(%error, task = %held_job.job, "cannot return a stopped job");
                 }
                 held_jobs.update(|table| table.finish_settlement(&held_job, false));
             });

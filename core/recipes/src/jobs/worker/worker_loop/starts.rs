@@ -173,7 +173,7 @@ async fn recover(
         return Ok(StartOutcome::Changed(job.clone()));
     }
     if !error.is(BadVersion) {
-        tracing::warn!(%error, "cannot record the start of a task; retrying");
+        tracing::warn!(%error, "cannot record the start of a job; retrying");
         sleep(REJECTION_DELAY).await;
     }
     Ok(StartOutcome::Retry(client.exists(path).await?.map_or(0, |stat| stat.version)))

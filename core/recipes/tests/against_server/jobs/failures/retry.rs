@@ -32,7 +32,7 @@ async fn explicit_delay_replaces_the_backoff_and_the_attempt_counts() {
     let postponed = submit(0).await;
     retry(HOUR).await;
     let status = queue.status(&postponed).await.expect("read the status").expect("find the task");
-    assert_eq!((status.attempt, status.waits_for.as_str()), (2, "the task is not due yet"));
+    assert_eq!((status.attempt, status.waits_for.as_str()), (2, "the job is not due yet"));
 
     let hastened = submit(3_600_000).await;
     assert_eq!([retry(Duration::from_millis(1)).await, retry(HOUR).await], [1, 2]);

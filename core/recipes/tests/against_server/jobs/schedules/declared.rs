@@ -10,9 +10,9 @@ use crate::fixture::Fixture;
 
 const HOUR_MS: u64 = 3_600_000;
 
-fn declared(name: &str, job: &str, every_ms: u64) -> ScheduleDefinition {
+fn declared(name: &str, task: &str, every_ms: u64) -> ScheduleDefinition {
     let schedule = ScheduleDefinition::every(name, Duration::from_millis(every_ms));
-    schedule.payload("{}").options(TaskOptions::new().name(job))
+    schedule.payload("{}").options(TaskOptions::new().name(task))
 }
 
 async fn intervals(schedules: &Schedules) -> Vec<(String, u64)> {

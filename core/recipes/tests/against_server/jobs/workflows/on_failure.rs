@@ -39,7 +39,7 @@ async fn failure_job_has_its_own_options() {
     flow.raise_alert(options).await;
     assert!(flow.waits_for(&id(3)).await.contains("\"alert\""));
     flow.raise_alert(plain().delay(Duration::from_secs(600))).await;
-    assert_eq!(flow.waits_for(&id(5)).await, "the task is not due yet");
+    assert_eq!(flow.waits_for(&id(5)).await, "the job is not due yet");
 }
 
 #[tokio::test]

@@ -58,7 +58,7 @@ async fn job_waits_again_for_an_input_that_is_retried() {
     assert!(flow.queue.retry(&part).await.unwrap());
     let running = flow.expect(&part).await;
     flow.worker.fail(&first, "again").await.unwrap();
-    assert_eq!(flow.waits_for(&report).await, format!("the task waits for input {part}"));
+    assert_eq!(flow.waits_for(&report).await, format!("the job waits for input {part}"));
     flow.worker.complete(&running, "1".into()).await.unwrap();
     assert_eq!(flow.received(&report).await, json!([1]));
 }

@@ -133,7 +133,7 @@ async fn after_accepts_a_deleted_input_only_if_it_had_succeeded() {
     flow.complete(&done, "0").await;
     flow.wait_until_deleted(&done).await;
     let delayed = flow.submit(plain().after([&done]).delay(Duration::from_secs(3_600))).await;
-    assert_eq!(flow.waits_for(&delayed).await, "the task is not due yet");
+    assert_eq!(flow.waits_for(&delayed).await, "the job is not due yet");
     flow.complete(&flow.submit(plain().after([&done])).await, "0").await;
 
     let forgotten = flow.submit(stuck()).await;

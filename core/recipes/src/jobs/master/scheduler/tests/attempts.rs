@@ -92,7 +92,7 @@ fn only_the_unstarted_offer_is_withdrawn() {
     let worker = "a".to_owned();
     let mut out = Vec::new();
     scheduler.on_event(QueueNode::Assignments(worker.clone()), EventKind::DataChanged, &mut out);
-    assert_eq!(scheduler.planned(), [], "a task without deadlines should cost no read");
+    assert_eq!(scheduler.planned(), [], "a job without deadlines should cost no read");
     scheduler.wait(WITHDRAWAL_DELAY);
     let read = Action::ReadStarts { worker: worker.clone(), jobs: vec![job(1), job(2)] };
     assert_eq!(scheduler.planned(), [read]);
@@ -336,7 +336,7 @@ fn jobs_that_no_worker_can_run_are_not_considered() {
     });
     scheduler.add(201..=203, |_| {});
     assert_eq!(scheduler.backlog.open_lanes().count(), 1);
-    assert_eq!(scheduler.step(), "201a 202a 203a", "the cache should have room for these tasks");
+    assert_eq!(scheduler.step(), "201a 202a 203a", "the cache should have room for these jobs");
     let abilities = vec![job(7).to_string()];
     scheduler.on_event(QueueNode::Worker("b".into()), EventKind::Created, &mut Vec::new());
     let head = WorkerHead { capacity: 0, abilities, ..WorkerHead::default() };
@@ -450,7 +450,7 @@ fn retry_with_a_limit_waits_for_a_better_worker_unless_it_holds_back_its_key() {
             ready.limit.clone_from(&limit);
         });
         scheduler.add(3..3 + later_jobs, |ready| ready.limit.clone_from(&limit));
-        assert_eq!(scheduler.step(), expected, "limit {max_running}, {later_jobs} later tasks");
+        assert_eq!(scheduler.step(), expected, "limit {max_running}, {later_jobs} later jobs");
     }
 }
 

@@ -79,7 +79,7 @@ fn round_trips_to_assign(
             return round_trips;
         }
     }
-    panic!("only {assigned} of {count} tasks were assigned");
+    panic!("only {assigned} of {count} jobs were assigned");
 }
 
 #[test]

@@ -59,7 +59,7 @@ fn paused_task_leaves_the_lanes_and_the_workers_to_others() {
     assert_eq!(
         scheduler.backlog.open_lanes().count(),
         0,
-        "paused tasks should cost nothing per pass"
+        "paused jobs should cost nothing per pass"
     );
     scheduler.control(false, TaskLimit::new().max_running(2));
     assert_eq!(scheduler.step(), "1a 2a");

@@ -50,7 +50,7 @@ impl Scheduler {
                 return order;
             }
             for assignment in step.split(' ') {
-                let n = assignment.trim_end_matches('a').parse().expect("a task number");
+                let n = assignment.trim_end_matches('a').parse().expect("a job number");
                 self.complete("a", n);
                 order.push(n);
             }
@@ -90,11 +90,7 @@ fn blocked_key_leaves_the_lanes_and_the_workers_to_other_jobs() {
     scheduler.add([1_001], with(&running("other", 2)));
     scheduler.add([1_002], |_| {});
     assert_eq!(scheduler.step(), "1a 2a 1001a 1002a");
-    assert_eq!(
-        scheduler.backlog.open_lanes().count(),
-        0,
-        "held tasks should cost nothing per pass"
-    );
+    assert_eq!(scheduler.backlog.open_lanes().count(), 0, "held jobs should cost nothing per pass");
     for n in [2, 1_001, 1_002] {
         scheduler.complete("a", n);
     }
@@ -165,7 +161,7 @@ fn key_is_shared_by_jobs_with_different_needs() {
     }
     scheduler.wait(SECOND);
     let [Action::Fetch(jobs)] = &scheduler.planned()[..] else {
-        panic!("task 3 should wait for the payload of task 2");
+        panic!("job 3 should wait for the payload of job 2");
     };
     let [(job, generation)] = &jobs[..] else { panic!("{jobs:?}") };
     let mut fetched = ready(2, *generation);
@@ -309,7 +305,7 @@ fn reserved_offers_need_no_write_once_their_reservation_is_stored() {
     let mut offer = |n, is_answered| {
         scheduler.add([n], with(&limit));
         let Some(Action::Assign { ready, windows, .. }) = scheduler.planned().pop() else {
-            panic!("task {n} should be assigned");
+            panic!("job {n} should be assigned");
         };
         if is_answered {
             scheduler.on_assign_reply("a", ready, None, &mut Vec::new());

@@ -231,8 +231,8 @@ impl HardQuota {
                 return Ok(cost.max(free / SHARES));
             }
             let message = format!(
-                "the quota of {} has no room for another task: {used} of its {limit} {unit} are in \
-                 use, and {reserved} are reserved so that accepted tasks can finish",
+                "the quota of {} has no room for another job: {used} of its {limit} {unit} are in \
+                 use, and {reserved} are reserved so that accepted jobs can finish",
                 self.owner
             );
             Err(Error::new(QuotaExceeded, message))
