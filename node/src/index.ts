@@ -61,8 +61,13 @@ export type {
 export { Followed } from "./recipes/followed";
 export { Group, type JoinOptions, Membership } from "./recipes/group";
 export { Held } from "./recipes/held";
-export { type AcquireOptions, Hold, type TimedOptions, type WaitOptions } from "./recipes/hold";
-export { Leadership } from "./recipes/leadership";
+export {
+  type AcquireOptions,
+  Hold,
+  Leadership,
+  type TimedOptions,
+  type WaitOptions,
+} from "./recipes/hold";
 export {
   Lock,
   type LockOptions,

@@ -2,7 +2,7 @@
 
 import { PinfoldError } from "../error";
 import { ErrorCode, type ErrorName } from "../vocabulary";
-import { Leadership } from "./leadership";
+import { Leadership } from "./hold";
 
 /**
  * @internal A hold that recognizes the errors of its work that a loss or an outage explains. It is

@@ -144,7 +144,7 @@ fn election() -> Class {
 fn leadership() -> Class {
     Class {
         name: "Leadership",
-        file: "leadership.ts",
+        file: "hold.ts",
         inbox: INHERITED_INBOX,
         sources: &[RECIPE],
         methods: vec![release("resign", "election_resign")],
