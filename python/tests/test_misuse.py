@@ -131,6 +131,12 @@ def test_steps_are_made_by_their_names() -> None:
         pinfold.ReadOp()
 
 
+async def test_a_counter_of_either_package_accepts_the_client(flavour: Flavour, hosts: str) -> None:
+    others = pinfold.asyncio if flavour.module is pinfold else pinfold
+    async with flavour.open(hosts) as client:
+        assert await settle(others.Counter(client, "/counter").add(2)) == 2
+
+
 async def test_a_client_that_does_not_fit(flavour: Flavour, hosts: str) -> None:
     others = pinfold.asyncio if flavour.module is pinfold else pinfold
     async with flavour.open(hosts) as client, flavour.open(hosts) as other:

@@ -134,7 +134,7 @@ def test_public_api_has_docstrings_and_precise_types(module: Any) -> None:
         if "Any" in (result := str(signature.return_annotation)) and "Coroutine" not in result:
             problems.append(f"{location} returns {result}")
     # These methods legitimately use `Any`, for example to follow the coroutine protocol.
-    exempt = ["Answer.send", "Answer.throw", "Answer.result"]
+    exempt = ["Answer.send", "Answer.throw"]
     exempt += [f"{name} returns" for name in ("json", "json_task", "result_json", "task")]
     assert [problem for problem in problems if not any(name in problem for name in exempt)] == []
 

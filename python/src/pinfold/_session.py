@@ -1,4 +1,4 @@
-"""What both clients are: operations, a native session, and a router for what comes back."""
+"""What both clients are: a native session, and a router for what comes back."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ from ._client.backlog import Backlog, removal_error
 from ._client.table import Constructor, FromEnvOptions
 from ._dispatcher import logger
 from ._native import Op
-from ._operations import Operations
 from ._router import GONE, REMOVALS
 from ._vocabulary import SessionState, WatchEvent, WatchMode
 
@@ -23,15 +22,18 @@ if TYPE_CHECKING:
     from ._router import Callback, Router
 
 _Client = TypeVar("_Client", bound="Session")
+_StateCallback = TypeVar("_StateCallback", bound=Callable[[SessionState], object])
 
 
-class Session(Constructor, Operations):
+class Session(Constructor):
     """The part of a client that does not depend on how answers are waited for."""
 
     _native: _native.Client
     _router: Router
     _watch: Callable[..., Any]
     _unread_event_limit: int
+    _submit: Callable[..., Any]
+    remove_watches: Callable[..., Any]
 
     @classmethod
     def from_env(cls: type[_Client], **options: Unpack[FromEnvOptions]) -> _Client:
@@ -65,34 +67,22 @@ class Session(Constructor, Operations):
         """The session timeout that the server granted, in milliseconds."""
         return self._native.session_timeout_ms()
 
-    def on_state(self, callback: Callback) -> Callback:
+    def on_state(self, callback: _StateCallback) -> _StateCallback:
         """Calls ``callback`` with each new state of the session. Usable as a decorator."""
         # Before anybody listens: the first states may be there already.
         self._router.on_state(callback)
         self._listen()
         return callback
 
-    def states(self) -> Any:
-        """An iterator over the states of the session from now on; ends when it is closed."""
+    def _states(self) -> Any:
         stream = self._new_stream()
         self.on_state(stream.put)
         self._router.on_end(stream.end)
         return stream
 
-    def add_watch(
-        self,
-        path: str,
-        mode: WatchMode = WatchMode.PERSISTENT,
-        callback: Callback | None = None,
-        *,
-        timeout: float | None = None,
+    def _add_watch(
+        self, path: str, mode: WatchMode, callback: Callback | None, timeout: float | None
     ) -> Any:
-        """Arms a watch that lasts until it is removed or the client closes. The znode need not
-        exist. Events go to ``callback``, or else are read from the returned watch: that raises
-        :class:`SessionExpiredError` at its end when the session expires, as changes may be missed.
-        It raises :class:`NoWatcherError` if its unread events reached ``unread_event_limit``.
-        A watch with a callback also logs these errors.
-        """
         tell = None if callback is None else self._router.watcher(callback)
         ticket = self._native.reserve()
         watch = self._watch(self, ticket, path, mode)
@@ -126,8 +116,7 @@ class Session(Constructor, Operations):
         op = Op.add_watch(path, mode)
         return self._submit(op, lambda _: watch, deliver, ticket, abandon, timeout)
 
-    def remove_watches(self, watch: Any, *, timeout: float | None = None) -> Any:
-        """Removes a watch; it delivers nothing after the answer."""
+    def _remove_watch(self, watch: Any, timeout: float | None) -> Any:
         if getattr(watch, "_client", None) is not self:
             raise ValueError(f"{watch!r} is no watch of this client: give what add_watch gave")
 

@@ -14,12 +14,12 @@ from . import _vocabulary as vocabulary
 from ._client.greenlets import GreenletDispatcher
 from ._client.log import LOG
 from ._client.patching import threads_are_greenlets
-from ._client.signatures import tell_types
 from ._dispatcher import Dispatcher, grace_deadline
+from ._operations import Operations
 from ._router import GONE, Callback
 from ._session import Session
 from ._stream import Stream
-from ._vocabulary import WatchEvent, WatchMode
+from ._vocabulary import SessionState, WatchEvent, WatchMode
 from .errors import Error
 from .pipeline import Pipeline
 
@@ -27,6 +27,10 @@ from .pipeline import Pipeline
 class Watch(Stream[WatchEvent]):
     """A lasting watch: an iterator over its events, and a context manager that removes it. When the
     session expires the iterator raises :class:`SessionExpiredError`, as changes may be missed."""
+
+    ticket: int
+    path: str
+    mode: WatchMode
 
     def __init__(self, client: Client, ticket: int, path: str, mode: WatchMode) -> None:
         super().__init__(client._dispatcher.take)
@@ -46,7 +50,7 @@ class Watch(Stream[WatchEvent]):
             self.remove()
 
 
-class Client(Session):
+class Client(Session, Operations):
     """A client whose calls wait for their answer. It may be used by many threads at once.
 
     Callbacks are called on one thread of the client, in the order the session saw the events.
@@ -103,6 +107,33 @@ class Client(Session):
             found = [answer.result() for answer in answers]
         """
         return Pipeline(self)
+
+    def states(self) -> Stream[SessionState]:
+        """Returns an iterator over the session's later states, which ends with the client."""
+        states: Stream[SessionState] = self._states()
+        return states
+
+    def add_watch(
+        self,
+        path: str,
+        mode: WatchMode = WatchMode.PERSISTENT,
+        callback: Callable[[WatchEvent], object] | None = None,
+        *,
+        timeout: float | None = None,
+    ) -> Watch:
+        """Sets a watch that lasts until it is removed or the client is closed.
+
+        The znode does not need to exist. Events go to ``callback``, or else to the returned
+        iterator. The iterator raises :class:`SessionExpiredError` if the session expires, because
+        changes may be missed, and :class:`NoWatcherError` if its unread events reach
+        ``unread_event_limit``. A watch with a callback also logs these errors.
+        """
+        watch: Watch = self._add_watch(path, mode, callback, timeout)
+        return watch
+
+    def remove_watches(self, watch: Watch, *, timeout: float | None = None) -> None:
+        """Removes a persistent watch, which delivers no event after this call has completed."""
+        self._remove_watch(watch, timeout)
 
     def close(self) -> None:
         """Ends the session: its ephemeral nodes go, waiting calls of other threads fail, and the
@@ -167,8 +198,6 @@ class Client(Session):
     def _call_now(self, callback: Callable[[], object]) -> None:
         self._dispatcher.call_now(callback)
 
-
-tell_types(globals())
 
 _clients: weakref.WeakSet[Client] = weakref.WeakSet()
 

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use pinfold_glue::api::{Accessor, FieldType, Kind};
 
-use super::kind_name;
+use super::types::kind_name;
 
 /// Appends a property that reads `field`.
 pub(super) fn property(out: &mut String, accessor: &Accessor, field: &FieldType) {

@@ -1,10 +1,11 @@
-//! Generates the constructor of both Python clients, and the options of an App and of its tasks.
+//! Generates the constructor of both Python clients, and the types of the keyword options.
 
 use std::fmt::Write;
 
 use pinfold_glue::api::{API, Arg, Default, Kind};
 
-use super::{HEAD, argument_type, kind_name, literal};
+use super::HEAD;
+use super::types::{argument_type, kind_name, literal, pascal};
 
 /// The client options that an App does not accept as keywords, or sets itself.
 const NOT_IN_APP: &[&str] = &["hosts", "read_only", "renew_session", "unread_event_limit"];
@@ -56,8 +57,20 @@ pub(super) fn module() -> String {
         let _ = writeln!(out, "    {}: {}", arg.name, option_type(arg));
     }
 
+    option_sets(&mut out);
     task_options(&mut out);
     out
+}
+
+/// Appends a type for the keywords of each option set.
+fn option_sets(out: &mut String) {
+    for set in API.option_sets {
+        let _ = writeln!(out, "\n\nclass {}(TypedDict, total=False):", pascal(set.name));
+        let _ = writeln!(out, "    \"\"\"{}\"\"\"\n", set.doc);
+        for arg in set.options {
+            let _ = writeln!(out, "    {}: {}", arg.name, argument_type(arg.kind));
+        }
+    }
 }
 
 fn constructor(out: &mut String) {

@@ -94,6 +94,38 @@ class FromEnvOptions(ClientOptions, total=False):
     unread_event_limit: int
 
 
+class SubmitOptions(TypedDict, total=False):
+    """Options that control the scheduling, retries and deadlines of a job. The leading master enforces the deadlines. In a queue without a master, the clients that claim jobs enforce them."""
+
+    max_attempts: int
+    initial_backoff_ms: int
+    backoff_factor: float
+    max_backoff_ms: int
+    delay_ms: int
+    not_before_ms: int
+    priority: int
+    needs: Sequence[str]
+    key: str
+    schedule_to_start_ms: int
+    start_to_close_ms: int
+    heartbeat_ms: int
+    name: str
+    limit_key: str
+    max_running: int
+    max_starts: int
+    period_ms: int
+    metadata: Mapping[str, str]
+    max_waiting: int
+    keep_result_ms: int
+    backoff_jitter: float
+    key_until: str
+    replace: bool
+    after: Sequence[str]
+    on_failure: str
+    share_last_attempt: bool
+    fairness_key: str
+
+
 class PlainTaskOptions(TypedDict, total=False):
     initial_backoff: Duration | None
     """The delay after the first failed attempt. The default is 1 s."""

@@ -1,88 +1,46 @@
-"""The recipe classes shared by the synchronous and asyncio clients.
+"""The parts of the recipes that the blocking and asyncio clients share.
 
-The recipes are implemented in the Rust core, which all languages share. This package wraps them in
-Python objects. Each recipe object belongs to a client, and its methods submit operations through
-that client. With the synchronous client, a method returns a value. With the asyncio client, it
-returns a future.
+The recipes are implemented in the Rust core, which all languages share. Their public classes are
+generated from ``python/templates/recipes``, once for each client. They inherit from the classes of
+this package, and from those of :mod:`.blocking` or :mod:`.asynchronous`, which wait for the
+application's code.
 """
 
-from .barrier import Barrier, DoubleBarrier, Round
-from .cache import TreeCache, start_cache
-from .counter import Counter
+from collections.abc import Awaitable
+
+from .cache import TreeCache
 from .election import LeaderElection, Leadership, Observer, Term
 from .followed import Followed
-from .group import Group, Members, Membership
 from .held import Held, Hold, Scope
-from .lock import Lock, ReadWriteLock, Semaphore
-from .locking_queue import Consumption, LockingQueue
-from .owners import Owner, owners_argument
-from .partitioner import Partitioner, start_partitioner
-from .persistent_node import PersistentNode, start_persistent_node
-from .queue import PriorityQueue, Queue
-from .recipe import Recipe, ended_error
-from .state_watch import StateWatch, start_watch
-from .tasks.claim import Claim
-from .tasks.failure import Fatal, GiveBack
-from .tasks.master import Master, Strategy, one_of
-from .tasks.payload import decoded, encoded, to_json
-from .tasks.queue import TaskQueue, submit
+from .lock import LockQueue
+from .partition_run import Ownership
+from .partitioner import Partitioner
+from .recipe import Recipe
+from .state_watch import StateWatch
+from .tasks.master import Master
 from .tasks.results import Results
-from .tasks.schedule import Schedules
 from .tasks.worker import Assignment, Worker
-from .tree import copy_tree, delete_tree, ensure_path, put_data
 
 __all__ = [
     "Assignment",
-    "Barrier",
-    "Claim",
-    "Consumption",
-    "Counter",
-    "DoubleBarrier",
-    "Fatal",
     "Followed",
-    "GiveBack",
-    "Group",
     "Held",
     "Hold",
     "LeaderElection",
     "Leadership",
-    "Lock",
-    "LockingQueue",
+    "LockQueue",
     "Master",
-    "Members",
-    "Membership",
     "Observer",
-    "Owner",
+    "Ownership",
     "Partitioner",
-    "PersistentNode",
-    "PriorityQueue",
-    "Queue",
-    "ReadWriteLock",
     "Recipe",
     "Results",
-    "Round",
-    "Schedules",
     "Scope",
-    "Semaphore",
     "StateWatch",
-    "Strategy",
-    "TaskQueue",
     "Term",
     "TreeCache",
     "Worker",
-    "copy_tree",
-    "decoded",
-    "delete_tree",
-    "encoded",
-    "ended_error",
-    "ensure_path",
-    "one_of",
-    "owners_argument",
-    "put_data",
-    "start_cache",
-    "start_partitioner",
-    "start_persistent_node",
-    "start_watch",
-    "submit",
-    "to_json",
 ]
+
+# Both clients export this one class, so `help` shows both results.
+Assignment.progress.__annotations__["return"] = Awaitable[None] | None

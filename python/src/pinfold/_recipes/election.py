@@ -6,15 +6,12 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
-from .. import _conversion as to
 from .._native import Op
-from .._option_names import checks_option_names
 from .._vocabulary import ClosedError, ElectionLayout, Leader, RecipeEvent, RecipeEventKind
 from ..errors import Error
-from .followed import Followed, follow
+from .followed import Followed
 from .given import ScopeFactory, own_client
-from .held import Acquisition, Hold, Scope
-from .listener import OnError
+from .held import Acquisition, Hold
 from .stopping import check_run, stopping_on_signals
 from .tasks.failure import failure_reason
 from .work_hold import WorkHold
@@ -30,28 +27,12 @@ class LeaderElection(ScopeFactory):
     """A leader election among the clients that campaign at the same path."""
 
     _leadership: Callable[..., Any]
-    _scope: type[Scope]
-    _observer: Callable[..., Any]
     _term: Callable[..., Any]
     _scope_call = "lead()"
 
-    @checks_option_names
     def __init__(
-        self,
-        client: Any,
-        path: str,
-        *,
-        layout: ElectionLayout = ElectionLayout.PINFOLD,
-        priority: int | None = None,
+        self, client: Any, path: str, layout: ElectionLayout, priority: int | None
     ) -> None:
-        """Creates a handle for the election at ``path``. Call :meth:`run` to join it.
-
-        :param layout: The naming scheme for the candidates' znodes. Use another library's layout to
-            share the election with clients of that library.
-        :param priority: The priority of this candidate, from 0 to 999. When leadership becomes
-            vacant, the waiting candidate with the highest priority is elected. The default counts
-            as 0.
-        """
         self._client, self.path = own_client(type(self), client), path
         self.layout, self.priority = layout, priority
         self._is_stopped = False
@@ -66,22 +47,9 @@ class LeaderElection(ScopeFactory):
         """
         return self._latest is not None and self._latest.held
 
-    def campaign(self, data: bytes = b"", timeout: float | None = None) -> Any:
-        """Joins the election, waits to be elected and returns the :class:`Leadership`.
-
-        Other clients can read ``data`` to identify the leader. Raises :class:`CallTimeoutError`
-        after ``timeout`` seconds. If the wait times out or is cancelled, the candidate is
-        withdrawn.
-        """
-        return self._candidacy(data, timeout).run()
-
     def _candidacy(self, data: bytes, timeout: float | None) -> Acquisition:
         call = ("election_campaign", self.path, data, self.layout, self.priority)
         return _Campaign(self, self._leadership, "", call, timeout)
-
-    def lead(self, data: bytes = b"", timeout: float | None = None) -> Any:
-        """Returns a context manager that campaigns on entry and resigns on exit."""
-        return self._scope._of(lambda: self._candidacy(data, timeout))
 
     def stop(self) -> None:
         """Stops :meth:`run`, which notifies its work, waits for it to return, and then resigns.
@@ -113,32 +81,6 @@ class LeaderElection(ScopeFactory):
     def _looping(self) -> Candidate:
         """Returns the candidate for a call of :meth:`terms`."""
         return Candidate(self, "election_terms", "the loop over terms() has left this term")
-
-    def leader(self) -> Any:
-        """Returns the current :class:`Leader`, or ``None`` if there is no leader."""
-        op = Op.recipe("election_leader", self.path, self.layout)
-        return self._client._submit(op, to.leader)
-
-    def candidates(self) -> Any:
-        """Returns a :class:`Participant` for the leader and each waiting candidate, in order."""
-        op = Op.recipe("election_candidates", self.path, self.layout)
-        return self._client._submit(op, to.participants)
-
-    def observe(
-        self, callback: Callable[[Leader], object] | None = None, *, on_error: OnError = None
-    ) -> Any:
-        """Returns an iterator that yields the current :class:`Leader` and each later leader.
-
-        A slow reader skips to the latest leader.
-
-        While there is no leader, the iterator yields a :class:`Leader` with token 0 and empty data.
-        The iterator ends when :meth:`Observer.close` is called or the client is closed.
-
-        With ``callback``, each item is passed to that function instead. See :func:`watch_data` for
-        how it is called, and for ``on_error``.
-        """
-        call = ("election_observe", self.path, self.layout)
-        return follow(self._client, self._observer, *call, callback=callback, on_error=on_error)
 
 
 class _Campaign(Acquisition):
@@ -232,10 +174,6 @@ class Leadership(Hold):
     _called = "leadership"
     _given_by = "LeaderElection(client, path).campaign()"
     _release_op = "election_resign"
-
-    def resign(self, timeout: float | None = None) -> Any:
-        """Resigns so that the next candidate can become the leader. See :meth:`release`."""
-        return self.release(timeout)
 
 
 class Term(WorkHold, Leadership):

@@ -28,6 +28,7 @@ class Followed(RecipeHandle):
 
     put: Callable[[Any], None]
     end: Callable[..., None]
+    close: Callable[..., Any]
     _stop_op: str
     _client: Any
     _recipe: int
@@ -35,11 +36,7 @@ class Followed(RecipeHandle):
     _listener: Listener | None = None
     _called = "watch"
 
-    def close(self, timeout: float | None = None) -> Any:
-        """Stops the recipe. The iterator ends after yielding the events already received.
-
-        A callback is not called again, but a call that has started is not waited for.
-        """
+    def _close_recipe(self, timeout: float | None) -> Any:
         if self._listener is not None:
             self._listener.close()
         op = Op.recipe(self._stop_op, self._recipe)

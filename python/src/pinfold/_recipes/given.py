@@ -48,11 +48,17 @@ def check_function(client: Any, name: str, function: Any) -> None:
         raise TypeError(cannot_await(function))
 
 
-def own_client(recipe: type, client: Any) -> Any:
-    """Returns ``client``, or raises :class:`TypeError` if the recipe class cannot use it."""
+def any_client(recipe: type, client: Any) -> Any:
+    """Returns ``client``, which may be of either kind, or raises :class:`TypeError`."""
     if not isinstance(client, Session):
         kind = type(client).__name__
         raise TypeError(f"{recipe.__name__} requires a pinfold.Client as its client, not {kind}")
+    return client
+
+
+def own_client(recipe: type, client: Any) -> Any:
+    """Returns ``client``, or raises :class:`TypeError` if the recipe class cannot use it."""
+    any_client(recipe, client)
     expected, actual = _package_of(recipe, "recipes"), _package_of(type(client), "client")
     if expected not in (None, actual):
         name = recipe.__name__

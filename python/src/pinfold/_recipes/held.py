@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from types import SimpleNamespace
 from typing import Any
 
-from .. import _conversion as to
 from .._native import MultiOp, Op
+from .._session import Session
 from .._vocabulary import (
     CallTimeoutError,
     ClaimLostError,
@@ -27,12 +27,14 @@ class Held(RecipeHandle):
 
     _called: str
     _release_op: str
+    _client: Any
+    release: Callable[..., Any]
     # The synchronous and asyncio subclasses initialize their own state in this hook.
     _prepare: Callable[[], None]
     _ends_quietly = False
     """Whether losing the resource ends its ``with`` block without an exception."""
 
-    def __init__(self, client: Any, recipe: int) -> None:
+    def __init__(self, client: Session, recipe: int) -> None:
         self._client, self._recipe = client, recipe
         self.reason: str | None = None
         """The reason why the resource was lost, or ``None`` if it has not been lost."""
@@ -76,22 +78,6 @@ class Held(RecipeHandle):
             # we just added.
             self._client._router._run(self._run_lost_callbacks)
         return callback
-
-    def release(self, timeout: float | None = None) -> Any:
-        """Releases the resource. Releasing it again does nothing.
-
-        Raises :class:`CallTimeoutError` if no server responds within ``timeout`` seconds. In that
-        case the resource is released when the session ends, at the latest.
-        """
-        try:
-            if self._released and not self._client._native.is_open():
-                return self._client.close()
-            if not self._released and isinstance(self, Hold):
-                self._alarm.release()
-            return self._end_with(Op.recipe(self._release_op, self._recipe), timeout)
-        except BaseException:
-            self._abandon()
-            raise
 
     def _end_with(self, op: Op, timeout: float | None = None) -> Any:
         """Submits an operation that ends the hold. An interruption releases the resource."""
@@ -189,13 +175,13 @@ class Held(RecipeHandle):
 
 
 class Hold(Held):
-    """A lock, semaphore lease or leadership that this client holds."""
+    """A lock, semaphore permit or leadership that this client holds."""
 
     _called = "lock"
     _given_by = "Lock(client, path).acquire()"
     _release_op = "hold_release"
 
-    def __init__(self, client: Any, recipe: int, token: int, path: str) -> None:
+    def __init__(self, client: Session, recipe: int, token: int, path: str) -> None:
         super().__init__(client, recipe)
         self.token = token
         """The fencing token, which increases with each new holder.
@@ -211,16 +197,6 @@ class Hold(Held):
         The server performs the check, so it works even if this process has not noticed the loss.
         """
         return MultiOp.check(self.path)
-
-    def write(self, ops: Sequence[MultiOp]) -> Any:
-        """Applies ``ops`` atomically, but only if this client is still the holder.
-
-        Returns the same results as :meth:`Client.multi`. If the hold has been lost, applies nothing
-        and raises :class:`ClaimLostError`. A write that fails in an outage is not repeated, and
-        the error's ``outcome`` says whether it may have been applied.
-        """
-        op = Op.recipe("hold_write", self._recipe, ops)
-        return self._client._submit(op, to.multi_results)
 
 
 class Scope:

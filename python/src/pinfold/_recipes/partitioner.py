@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable
 from typing import Any
 
-from .. import _conversion as to
 from .._client.backlog import Backlog
-from .._native import MultiOp, Op
+from .._native import Op
 from .._vocabulary import InvalidArgumentError, RecipeEvent, RecipeEventKind
-from .followed import Followed, follow
+from .followed import Followed
 from .partition_run import Ownership, PartitionRun
 
 
@@ -31,15 +30,7 @@ class _PartitionBacklog(Backlog):
 
 
 class Partitioner(Followed):
-    """A member of a group that divides items among its members. Most programs call :meth:`run`.
-
-    Without ``run``, iterate over its events. Start the work on an ``item`` at ``partition_gained``.
-    At ``partition_revoked``, finish that work and :meth:`release` the item. At ``partition_lost``,
-    stop at once. After an expiry, the member rejoins in a new session.
-
-    :meth:`write` and :meth:`release` apply to the ownership of the item's last ``partition_gained``
-    that the iterator has returned, or to the current ownership if there was none.
-    """
+    """The base class for a partitioner, whose items go either to its events or to one run."""
 
     _stop_op = "partitioner_close"
     _given_by = "partitioner(client, path, id, items)"
@@ -66,10 +57,9 @@ class Partitioner(Followed):
         if self._run is not None:
             self._run.stop()
 
-    def close(self, timeout: float | None = None) -> Any:
-        """Releases all items and leaves the group. Under :meth:`run`, it acts like :meth:`stop`."""
+    def _close_recipe(self, timeout: float | None) -> Any:
         if self._run is None:
-            return super().close(timeout)
+            return super()._close_recipe(timeout)
         self.stop()
         return self._client._submit(Op.recipe("partitioner_stop", self._recipe), timeout=timeout)
 
@@ -89,43 +79,3 @@ class Partitioner(Followed):
         if self._is_stopped:
             run.stop()
         return run
-
-    def held(self) -> Any:
-        """The items that this member has, each a :class:`Partition`; asks no server."""
-        return self._client._submit(Op.recipe("partitioner_held", self._recipe), to.partitions)
-
-    def release(self, item: str) -> Any:
-        """Releases an item for another member. Does nothing if the ownership has ended."""
-        if (token := self._gains.token_of(item)) is None:
-            op = Op.recipe("partitioner_release", self._recipe, item)
-        else:
-            op = Op.recipe("partitioner_release_claim", self._recipe, item, token)
-        return self._client._submit(op)
-
-    def write(self, item: str, ops: Sequence[MultiOp]) -> Any:
-        """Applies all of ``ops`` while the item is this member's, or none of them: then it raises
-        :class:`ClaimLostError`. Gives what :meth:`Client.multi` gives."""
-        if (token := self._gains.token_of(item)) is None:
-            op = Op.recipe("partitioner_write", self._recipe, item, ops)
-        else:
-            op = Op.recipe("partitioner_write_claim", self._recipe, item, ops, token)
-        return self._client._submit(op, to.multi_results)
-
-
-def start_partitioner(
-    client: Any,
-    kind: Callable[..., Any],
-    path: str,
-    id: str,
-    items: Iterable[str],
-    capacity: int,
-    timeout: float | None,
-    even: bool,
-    data: bytes,
-) -> Any:
-    """Begins to take part."""
-    if not isinstance(even, bool):
-        raise TypeError(f"even must be a bool, not {type(even).__name__}")
-    for_run = False
-    member = (id, list(items), capacity, even, for_run, data)
-    return follow(client, kind, "partitioner_join", path, *member, timeout=timeout)

@@ -39,9 +39,7 @@ class Recipe(ABC):
     def _start_op(self) -> Op: ...
 
     def start(self, timeout: float | None = None) -> Any:
-        """Starts it, once, and gives it back when it runs: after its end make another. A worker
-        waits for the end of another that has its id, also one of this client, for ``timeout``
-        seconds at most: then it raises :class:`CallTimeoutError`."""
+        """Starts the recipe, and returns it once it runs. A recipe can be started only once."""
         if self._started:
             raise RuntimeError(f"{self.id} has been started before; make another")
         client = self._client
@@ -69,8 +67,7 @@ class Recipe(ABC):
             raise
 
     def stop(self, timeout: float | None = None) -> Any:
-        """Ends it in good order. When that takes more than ``timeout`` seconds it raises
-        :class:`CallTimeoutError`, and the end goes on."""
+        """Stops the recipe. After a timeout, it still stops in the background."""
         return self._stop(Op.recipe(self._stop_op, self._recipe), timeout)
 
     def _stop(self, op: Op, timeout: float | None = None) -> Any:

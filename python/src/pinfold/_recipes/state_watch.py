@@ -9,6 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from .._session import Session
 from .followed import Pulled, follow
 from .given import check_function, own_client
 from .listener import Listener, OnError
@@ -23,7 +24,7 @@ class StateWatch(Pulled):
     _given_by = "watch_data(client, path, callback) or watch_children(client, path, callback)"
     _next_call = ("cache_next_state",)
 
-    def __init__(self, client: Any, recipe: int) -> None:
+    def __init__(self, client: Session, recipe: int) -> None:
         self._client, self._recipe = client, recipe
         self._over = client._new_stream()
         # Ends when the first call has finished, or when there will be none.

@@ -16,7 +16,6 @@ from .. import _vocabulary as vocabulary
 from .._client.coroutines import TaskStarter
 from .._client.limit import BACKLOG_TRIES, LATE, SERVED, TRIES, seconds
 from .._client.log import LOG
-from .._client.signatures import tell_types
 from .._client.waiting import wake_loop_while
 from .._router import FORKED, GONE, Callback, Router
 from .._session import Session
@@ -28,10 +27,12 @@ from .._vocabulary import (
     ForkedError,
     Outcome,
     RecipeEventKind,
+    SessionState,
     WatchEvent,
     WatchMode,
 )
 from ..errors import Error
+from ._operations import Operations
 from .answer import Answer
 
 _BATCH = 1024
@@ -42,6 +43,10 @@ class Watch(AsyncStream[WatchEvent]):
     removes it. When the session expires the iterator raises :class:`SessionExpiredError`, as
     changes may be missed."""
 
+    ticket: int
+    path: str
+    mode: WatchMode
+
     def __init__(self, client: Client, ticket: int, path: str, mode: WatchMode) -> None:
         super().__init__(client._attend)
         self.ticket, self.path, self.mode = ticket, path, mode
@@ -49,8 +54,7 @@ class Watch(AsyncStream[WatchEvent]):
 
     def remove(self, timeout: float | None = None) -> Answer[None]:
         """Removes it from the server; the iterator ends after the events that have come."""
-        answer: Answer[None] = self._client.remove_watches(self, timeout=timeout)
-        return answer
+        return self._client.remove_watches(self, timeout=timeout)
 
     async def __aenter__(self) -> Watch:
         return self
@@ -61,7 +65,7 @@ class Watch(AsyncStream[WatchEvent]):
             await self.remove()
 
 
-class Client(Session):
+class Client(Session, Operations):
     """A client for asyncio.
 
     A request takes its place in the session's order when it is made, not when it is awaited, so
@@ -151,6 +155,34 @@ class Client(Session):
         client._unread_event_limit = self._unread_event_limit
         client._own(self._native.renew(), self._router.renews)
         return client
+
+    def states(self) -> AsyncStream[SessionState]:
+        """Returns an iterator over the session's later states, which ends with the client."""
+        states: AsyncStream[SessionState] = self._states()
+        return states
+
+    def add_watch(
+        self,
+        path: str,
+        mode: WatchMode = WatchMode.PERSISTENT,
+        callback: Callable[[WatchEvent], object] | None = None,
+        *,
+        timeout: float | None = None,
+    ) -> Answer[Watch]:
+        """Sets a watch that lasts until it is removed or the client is closed.
+
+        The znode does not need to exist. Events go to ``callback``, or else to the returned
+        iterator. The iterator raises :class:`SessionExpiredError` if the session expires, because
+        changes may be missed, and :class:`NoWatcherError` if its unread events reach
+        ``unread_event_limit``. A watch with a callback also logs these errors.
+        """
+        watch: Answer[Watch] = self._add_watch(path, mode, callback, timeout)
+        return watch
+
+    def remove_watches(self, watch: Watch, *, timeout: float | None = None) -> Answer[None]:
+        """Removes a persistent watch, which delivers no event after this call has completed."""
+        answer: Answer[None] = self._remove_watch(watch, timeout)
+        return answer
 
     def close(self) -> Answer[None]:
         """Ends the session: its ephemeral nodes go, waiting calls fail, and the iterators end.
@@ -389,6 +421,3 @@ def _give_back(abandon: Callable[[Any], object], value: Any) -> None:
         if asyncio.isfuture(answer := abandon(value)):
             # The resource may have ended meanwhile, which is no failure.
             answer.add_done_callback(lambda done: done.cancelled() or done.exception())
-
-
-tell_types(globals())

@@ -3,78 +3,30 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from typing import Any
 
-from ... import _vocabulary as vocabulary
 from ..._dispatcher import logger
-from ..._native import Op, default_id
-from ..._option_names import checks_option_names
+from ..._native import Op
 from ..._vocabulary import AssignmentStrategy, FreeWorker, RecipeEvent, RecipeEventKind, WaitingTask
 from ..recipe import Recipe
 
-Strategy = Callable[[WaitingTask, list[FreeWorker]], Any]
+Strategy = Callable[[WaitingTask, list[FreeWorker]], str | Awaitable[str | None] | None]
 """A function that returns the ID of the worker for a task, or ``None`` to leave it waiting."""
 
 
 class Master(Recipe):
-    """A master for the task queue at ``root``.
+    """The base class for a master, which asks a custom strategy for the worker of each job."""
 
-    Any number of masters can run, and one of them is elected as the leader. The leader assigns
-    tasks to workers, and reassigns the tasks of a worker that disappears.
-    """
-
+    max_attempts: int
+    strategy: AssignmentStrategy | Strategy
+    keep_results_ms: int
+    keep_dead_ms: int
+    max_results: int
+    assign: Callable[..., Any]
     _stop_op = "master_stop"
     # The synchronous and asyncio subclasses call a custom strategy in this hook.
     _wanted: Callable[[Strategy, WaitingTask, list[FreeWorker]], None]
-
-    @checks_option_names
-    def __init__(
-        self,
-        client: Any,
-        root: str,
-        id: str | None = None,
-        *,
-        max_attempts: int = vocabulary.MAX_ATTEMPTS,
-        strategy: AssignmentStrategy | Strategy = AssignmentStrategy.LEAST_LOADED,
-        keep_results_ms: int = vocabulary.KEEP_RESULTS_MS,
-        keep_dead_ms: int = vocabulary.KEEP_DEAD_MS,
-        max_results: int = 0,
-        on_event: Callable[[RecipeEvent], object] | None = None,
-    ) -> None:
-        """Creates a master. Call :meth:`start` or enter a ``with`` block to run it.
-
-        :param id: The ID of this master, which other clients can see. By default, a unique ID is
-            generated.
-        :param max_attempts: The maximum number of attempts for tasks that do not set their own
-            limit.
-        :param strategy: The strategy for choosing a worker for each task. A custom function
-            receives the :class:`WaitingTask` and a list with a :class:`FreeWorker` for each
-            eligible worker. The function returns the ID of the chosen worker. If the function
-            returns ``None`` or raises an exception, the task waits until one of those workers
-            changes or a new worker becomes available. Exceptions are logged. While the task waits,
-            later tasks with the same ``needs`` also wait, but other tasks are still assigned.
-        :param keep_results_ms: The age at which the master deletes a result, in milliseconds. 0
-            keeps results forever.
-        :param keep_dead_ms: The age at which the master deletes a dead letter, in milliseconds. 0
-            keeps dead letters forever.
-        :param max_results: The number of results above which the master deletes the oldest,
-            whatever their age. 0 means no limit.
-        :param on_event: A function that is called with each :class:`RecipeEvent`.
-        """
-        super().__init__(client, root, id or default_id(), on_event)
-        self.max_attempts, self.strategy = max_attempts, strategy
-        self.keep_results_ms, self.keep_dead_ms = keep_results_ms, keep_dead_ms
-        self.max_results = max_results
-
-    def assign(self, task: str, worker: str | None = None) -> Any:
-        """Assigns ``task`` to ``worker``, in response to a ``WORKER_WANTED`` event.
-
-        The master emits that event when its strategy is ``AssignmentStrategy.OWN``. If ``worker``
-        is ``None``, the task waits until one of the eligible workers changes or a new worker
-        becomes available.
-        """
-        return self._client._submit(Op.recipe("master_assign", self._recipe, task, worker))
 
     def _start_op(self) -> Op:
         configured = self.strategy
