@@ -89,7 +89,7 @@ async def test_a_second_start_is_refused(flavour: Flavour, hosts: str) -> None:
         await settle(theirs.stop())
         await settle(worker.start())
         await settle(worker.stop())
-        with pytest.raises(RuntimeError, match="make another"):
+        with pytest.raises(RuntimeError, match="create a new instance"):
             worker.start()
 
 

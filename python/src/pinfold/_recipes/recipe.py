@@ -41,7 +41,7 @@ class Recipe(ABC):
     def start(self, timeout: float | None = None) -> Any:
         """Starts the recipe, and returns it once it runs. A recipe can be started only once."""
         if self._started:
-            raise RuntimeError(f"{self.id} has been started before; make another")
+            raise RuntimeError(f"{self.id} has been started before; create a new instance")
         client = self._client
         client._listen()
         recipe = self._recipe = client._native.reserve()
