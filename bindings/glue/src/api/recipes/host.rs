@@ -3,7 +3,8 @@
 //! These operations are private to the SDKs. No generator lists them, so they have no C symbol and
 //! can change with any release.
 
-use super::claim::{RETRYABLE, TOKEN, TRACE};
+mod worker;
+
 use super::election::{LAYOUT, PRIORITY};
 use super::{
     Arg, Default, Kind, Operation, Ordering, PARTICIPANT_DATA, PATH, RECIPE, ROOT, TASK, arg, opt,
@@ -17,7 +18,7 @@ pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
         "partitioner" => super::partitioner::HOST_OPERATIONS,
         "schedule" => SCHEDULE,
         "task_queue" => TASK_QUEUE,
-        "worker" => WORKER,
+        "worker" => worker::OPERATIONS,
         _ => &[],
     }
 }
@@ -384,103 +385,6 @@ static TASK_QUEUE: &[Operation] = &[
         ],
         result: "records",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
-];
-
-const WORKER_ID: Arg =
-    arg("id", Kind::Text, "The ID of this worker. If empty, a unique ID is generated.");
-const CAPACITY: Arg =
-    arg("capacity", Kind::U32, "The maximum number of tasks that run at the same time.");
-const ABILITIES: Arg =
-    arg("abilities", Kind::TextList, "The abilities that the application declares.");
-
-static WORKER: &[Operation] = &[
-    Operation {
-        name: "worker_serve",
-        doc: "Registers a worker like `worker_start`, and derives abilities from its handlers.",
-        args: &[
-            ROOT,
-            WORKER_ID,
-            CAPACITY,
-            ABILITIES,
-            arg(
-                "handlers",
-                Kind::TextList,
-                "The name of each handler. An empty name is the handler of unnamed tasks.",
-            ),
-        ],
-        result: "recipe",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "worker_serve_app",
-        doc: "Stores an App's schedules, and starts its worker with a master candidate. The worker \
-              needs a client of its own.",
-        args: &[
-            ROOT,
-            WORKER_ID,
-            CAPACITY,
-            ABILITIES,
-            arg("tasks", Kind::TextList, "The names of the App's tasks."),
-            arg("schedules", Kind::Text, "The App's schedules, as for `schedule_declare`."),
-            arg("keep_results_ms", Kind::I64, "How long results are kept, or 0 for no limit."),
-            arg("keep_failed_ms", Kind::I64, "How long failed jobs are kept, or 0 for no limit."),
-            arg("max_results", Kind::U32, "The maximum number of results, or 0 for no limit."),
-            arg("aliases", Kind::Properties, "The current name for each former name of a task."),
-        ],
-        result: "recipe",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "worker_provide",
-        doc: "Gives an App's worker an ability during a hold. Completes once the hold has ended \
-              and every handler that needs the ability has returned.",
-        args: &[
-            RECIPE,
-            arg("ability", Kind::Text, "The ability, which is matched against each job's `needs`."),
-            arg("hold", Kind::Hold, "The hold."),
-            arg("grace_ms", Kind::I64, "How long handlers may continue after a move or a stop."),
-        ],
-        result: "done",
-        errors: &["INVALID_ARGUMENT", "INVALID_STATE"],
-        ordering: Ordering::OutlastsClose,
-    },
-    Operation {
-        name: "worker_settle",
-        doc: "Settles a task whose handler ended without a result.",
-        args: &[
-            RECIPE,
-            TASK,
-            TOKEN,
-            arg("ending", Kind::Text, "How the handler ended: `failed`, `give_back` or `forward`."),
-            opt(
-                "reason",
-                Kind::Text,
-                Default::Empty,
-                "The failure, or the returned output's task.",
-            ),
-            TRACE,
-            RETRYABLE,
-            opt(
-                "delay_ms",
-                Kind::I64,
-                Default::Number(-1),
-                "The delay before the next attempt, in milliseconds, or -1 for the task's backoff.",
-            ),
-            opt("declined", Kind::Bool, Default::Bool(false), "Whether the payload did not fit."),
-            opt("fallback", Kind::Text, Default::Empty, "A payload to use if all workers decline."),
-            opt(
-                "error_type",
-                Kind::Text,
-                Default::Empty,
-                "The exception's class, if there was one.",
-            ),
-        ],
-        result: "done",
-        errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
         ordering: Ordering::Plain,
     },
 ];
