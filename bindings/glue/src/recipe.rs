@@ -51,7 +51,7 @@ use services::Services;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
-use worker::is_task_report;
+use worker::is_job_report;
 use works::Work;
 
 use crate::argument::RecipeCall;
@@ -246,7 +246,7 @@ impl Recipes {
             "claim" => self.run_claim(ticket, call).boxed(),
             "master" => self.run_master(ticket, verb, call).boxed(),
             "worker" if verb == "provide" => self.run_provide(call).boxed(),
-            "worker" if is_task_report(verb) => self.run_task_report(verb, call).boxed(),
+            "worker" if is_job_report(verb) => self.run_job_report(verb, call).boxed(),
             "worker" => self.run_worker(ticket, verb, call).boxed(),
             _ => ready(Err(not_implemented(&call))).boxed(),
         }

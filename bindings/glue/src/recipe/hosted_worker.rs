@@ -1,7 +1,7 @@
 //! A worker whose handlers run in the host, which can hang while the runtime keeps working.
 //!
-//! Each task that may run becomes an `Assigned` event in the inbox, and the host admits it just
-//! before it calls the handler. The worker takes back the tasks that are not admitted in time.
+//! Each job that may run becomes an `Assigned` event in the inbox, and the host admits it just
+//! before it calls the handler. The worker takes back the jobs that are not admitted in time.
 //! Before the worker records a start, we wake the host and wait for it to drain the inbox.
 
 use std::sync::Arc;
@@ -53,7 +53,7 @@ impl Recipe for HostedWorker {
         false
     }
 
-    /// Tasks come in batches, so this method queues their events itself, and returns the others.
+    /// Jobs come in batches, so this method queues their events itself, and returns the others.
     async fn next(&self) -> Option<RecipeEvent> {
         let mut probe = self.probe.lock().await;
         loop {
@@ -64,7 +64,7 @@ impl Recipe for HostedWorker {
                 failed = self.host.next_failure() => return Some(failure_event(failed)),
                 next = self.host.next_handover() => match next? {
                     Handover::Probe => *probe = Some(self.inbox.responses()),
-                    Handover::Jobs(tasks) => self.hand_over(tasks).await,
+                    Handover::Jobs(jobs) => self.hand_over(jobs).await,
                     Handover::Event(event) => return Some(self.convert(event)),
                 },
                 Some(()) = response => {
@@ -107,36 +107,36 @@ impl HostedWorker {
         }
     }
 
-    /// Queues the events of `tasks` with one wake-up, and waits until the inbox has room for more.
-    async fn hand_over(&self, mut tasks: Vec<Assignment>) {
+    /// Queues the events of `jobs` with one wake-up, and waits until the inbox has room for more.
+    async fn hand_over(&self, mut jobs: Vec<Assignment>) {
         if matches!(self.kind, WorkerKind::App(_)) && self.host.has_revoked_handlers() {
-            tasks.retain(|task| !self.release_if_overlapping(task));
+            jobs.retain(|job| !self.release_if_overlapping(job));
         }
-        let events = tasks.into_iter().map(|task| self.convert(WorkerEvent::Assigned(task)));
+        let events = jobs.into_iter().map(|job| self.convert(WorkerEvent::Assigned(job)));
         self.inbox.push_all(self.handle, events.collect());
         self.inbox.wait_for_room(self.unread_event_limit).await;
     }
 
     /// Releases a job whose earlier handler is still running, and returns `true`.
-    fn release_if_overlapping(&self, task: &Assignment) -> bool {
-        let must_wait = self.host.must_wait(&task.task);
+    fn release_if_overlapping(&self, job: &Assignment) -> bool {
+        let must_wait = self.host.must_wait(&job.task);
         if must_wait {
             // The first poll starts the release, which then continues in the background.
-            self.host.release(task).now_or_never();
+            self.host.release(job).now_or_never();
         }
         must_wait
     }
 
     fn convert(&self, event: WorkerEvent) -> RecipeEvent {
         match event {
-            WorkerEvent::Assigned(Assignment { task, payload, attempt, token, name }) => {
+            WorkerEvent::Assigned(Assignment { task: job, payload, attempt, token, name }) => {
                 let worker = self.host.worker_id().to_owned();
-                let event = RecipeEvent::task(Kind::Assigned, task);
+                let event = RecipeEvent::task(Kind::Assigned, job);
                 RecipeEvent { worker, payload, attempt, token, item: name, ..event }
             }
-            WorkerEvent::Revoked { task, token, cause, reason } => {
+            WorkerEvent::Revoked { task: job, token, cause, reason } => {
                 let reason = revocation_reason(cause, &reason);
-                RecipeEvent { token, reason, ..RecipeEvent::task(Kind::Revoked, task) }
+                RecipeEvent { token, reason, ..RecipeEvent::task(Kind::Revoked, job) }
             }
             WorkerEvent::SessionLost => RecipeEvent::of(Kind::SessionLost),
             WorkerEvent::SessionRenewed => RecipeEvent::of(Kind::SessionRenewed),
@@ -145,11 +145,11 @@ impl HostedWorker {
 }
 
 fn failure_event(failed: FailedAttempt) -> RecipeEvent {
-    let FailedAttempt { job: task, attempt, reason, trace } = failed;
+    let FailedAttempt { job, attempt, reason, trace } = failed;
     RecipeEvent {
         attempt,
         reason,
         payload: trace.into(),
-        ..RecipeEvent::task(Kind::TaskFailed, task)
+        ..RecipeEvent::task(Kind::TaskFailed, job)
     }
 }

@@ -27,7 +27,7 @@ impl Recipes {
                 let mut options =
                     WorkerOptions { abilities: call.strings("abilities")?, ..options };
                 let handlers = if verb == "serve" { call.strings("handlers")? } else { Vec::new() };
-                // A worker that declares no handler already receives the unnamed tasks.
+                // A worker that declares no handler already receives the unnamed jobs.
                 if handlers != [""] {
                     options = options.with_functions(handlers.iter().map(String::as_str));
                 }
@@ -54,7 +54,7 @@ impl Recipes {
                 let recipe = call.handle()?;
                 let worker = self.find::<HostedWorker>(recipe)?;
                 // This call fails if another caller stops the worker at the same time. We can
-                // ignore the error, because a stopped worker does not accept tasks.
+                // ignore the error, because a stopped worker does not accept jobs.
                 let _ = worker
                     .wait(recipe, async |hosted| match verb {
                         "pause" => hosted.kind.worker().pause().await,
@@ -74,14 +74,14 @@ impl Recipes {
         Value::Recipe(ticket)
     }
 
-    /// Waits until a worker has finished its tasks and has unregistered.
+    /// Waits until a worker has finished its jobs and has unregistered.
     async fn drain_worker(&self, recipe: u64) -> Result<Value, Error> {
         let worker = self.find::<HostedWorker>(recipe)?;
         worker.wait(recipe, async |hosted| hosted.kind.worker().drain().await).await?;
         Ok(Value::Done)
     }
 
-    /// Stops a worker, after giving it up to `grace` to finish its tasks.
+    /// Stops a worker, after giving it up to `grace` to finish its jobs.
     async fn stop_worker(&self, recipe: u64, grace: Duration) -> Result<Value, Error> {
         let drain = async |hosted: &HostedWorker| match &hosted.kind {
             WorkerKind::Plain(worker) => !grace.is_zero() && drain_for(worker, grace).await,
@@ -112,44 +112,39 @@ impl Recipes {
         self.find::<HostedWorker>(worker).ok()?.try_inspect(inspect)
     }
 
-    /// Returns `true` if the worker still holds the assignment of `task` with the given fencing
+    /// Returns `true` if the worker still holds the assignment of `job` with the given fencing
     /// token.
-    pub(crate) fn holds_task(&self, worker: u64, task: &str, token: i64) -> bool {
-        let Ok(task) = task_id(task) else { return false };
-        self.inspect_worker(worker, |hosted| hosted.host.holds(&(task, token))).unwrap_or(false)
+    pub(crate) fn holds_task(&self, worker: u64, job: &str, token: i64) -> bool {
+        let Ok(job) = task_id(job) else { return false };
+        self.inspect_worker(worker, |hosted| hosted.host.holds(&(job, token))).unwrap_or(false)
     }
 
     /// Returns the details of an assignment, or `None` if the worker no longer holds it.
-    pub(crate) fn task_details(
-        &self,
-        worker: u64,
-        task: &str,
-        token: i64,
-    ) -> Option<AttemptDetails> {
-        let task = task_id(task).ok()?;
-        self.inspect_worker(worker, |hosted| hosted.host.details(&(task, token)))?
+    pub(crate) fn job_details(&self, worker: u64, job: &str, token: i64) -> Option<AttemptDetails> {
+        let job = task_id(job).ok()?;
+        self.inspect_worker(worker, |hosted| hosted.host.details(&(job, token)))?
     }
 
-    /// Returns the details of the task of an `Assigned` event, if the host may run it now.
-    pub(crate) fn admit_task(&self, worker: u64, task: &str, token: i64) -> Option<AttemptDetails> {
-        let task = task_id(task).ok()?;
-        self.inspect_worker(worker, |hosted| hosted.host.admit(&task, token))?
+    /// Returns the details of the job of an `Assigned` event, if the host may run it now.
+    pub(crate) fn admit_job(&self, worker: u64, job: &str, token: i64) -> Option<AttemptDetails> {
+        let job = task_id(job).ok()?;
+        self.inspect_worker(worker, |hosted| hosted.host.admit(&job, token))?
     }
 
-    /// Starts to commit the result of a task, unless the worker has lost the task or has stopped.
-    pub(crate) fn complete_task(&self, worker: u64, task: &str, token: i64, result: Bytes) {
-        let Ok(task) = task_id(task) else { return };
-        self.inspect_worker(worker, |hosted| hosted.host.report_detached(&(task, token), result));
+    /// Starts to commit the result of a job, unless the worker has lost the job or has stopped.
+    pub(crate) fn complete_job(&self, worker: u64, job: &str, token: i64, result: Bytes) {
+        let Ok(job) = task_id(job) else { return };
+        self.inspect_worker(worker, |hosted| hosted.host.report_detached(&(job, token), result));
     }
 
-    /// Frees the slot of a revoked task for which the host reports no outcome.
-    pub(crate) fn free_slot(&self, worker: u64, task: &str, token: i64) {
-        let Ok(task) = task_id(task) else { return };
-        self.inspect_worker(worker, |hosted| hosted.host.free_slot(&(task, token)));
+    /// Frees the slot of a revoked job for which the host reports no outcome.
+    pub(crate) fn free_slot(&self, worker: u64, job: &str, token: i64) {
+        let Ok(job) = task_id(job) else { return };
+        self.inspect_worker(worker, |hosted| hosted.host.free_slot(&(job, token)));
     }
 
-    /// Completes, fails or releases an assigned task, or reports its progress.
-    pub(super) async fn run_task_report(
+    /// Completes, fails or releases an assigned job, or reports its progress.
+    pub(super) async fn run_job_report(
         &self,
         verb: &str,
         mut call: RecipeCall,
@@ -157,19 +152,19 @@ impl Recipes {
         let recipe = call.handle()?;
         let running = self.find::<HostedWorker>(recipe)?;
         let token = call.number("token")?;
-        let task = AssignmentRef {
-            task: task_id(&call.text("task")?)?,
+        let job = AssignmentRef {
+            job: task_id(&call.text("task")?)?,
             token: (token != 0).then_some(token),
         };
         if verb == "progress" {
             // A report waits while the client is disconnected, which must not delay a stop.
             let data = call.bytes("data")?;
-            running.wait(recipe, async |hosted| hosted.host.progress(&task, &data).await).await??;
+            running.wait(recipe, async |hosted| hosted.host.progress(&job, &data).await).await??;
             return Ok(Value::Done);
         }
         // The worker repeats a rejected outcome until it stops.
         let outcome = outcome(verb, &mut call)?;
-        running.write(recipe, async |hosted| hosted.host.finish(&task, outcome).await).await??;
+        running.write(recipe, async |hosted| hosted.host.finish(&job, outcome).await).await??;
         Ok(Value::Done)
     }
 }
@@ -214,20 +209,20 @@ pub(super) fn outcome(verb: &str, call: &mut RecipeCall) -> Result<HandlerOutcom
     Ok(HandlerOutcome::Failed { failure, trace, error_type, delay })
 }
 
-/// Returns `true` for the operations of [`Recipes::run_task_report`].
-pub(super) fn is_task_report(verb: &str) -> bool {
+/// Returns `true` for the operations of [`Recipes::run_job_report`].
+pub(super) fn is_job_report(verb: &str) -> bool {
     matches!(verb, "complete" | "fail" | "retry" | "release" | "settle" | "progress")
 }
 
-/// Identifies an assignment by its task ID and, optionally, its fencing token.
+/// Identifies an assignment by its job ID and, optionally, its fencing token.
 struct AssignmentRef {
-    task: JobId,
+    job: JobId,
     token: Option<i64>,
 }
 
 impl pinfold_recipes::JobRef for AssignmentRef {
     fn job(&self) -> &JobId {
-        &self.task
+        &self.job
     }
 
     fn token(&self) -> Option<i64> {

@@ -134,7 +134,7 @@ impl WorkArgs {
         PoolSettings {
             processes: self.processes(),
             concurrency: self.concurrency.get().into(),
-            max_tasks: self.max_tasks_per_child.map(NonZeroU64::get),
+            max_jobs: self.max_tasks_per_child.map(NonZeroU64::get),
             max_memory: self.max_memory_per_child.filter(|bytes| *bytes > 0),
             memory_limit: self.memory_limit.or_else(default_limit).filter(|bytes| *bytes > 0),
             grace: self.grace,

@@ -21,12 +21,12 @@ impl AttemptLog {
     /// Reports `outcome`. An empty `reason` or `trace` is left out.
     pub(super) fn report(
         &self,
-        task: &Assignment,
+        job: &Assignment,
         outcome: &'static str,
         reason: &str,
         trace: &str,
     ) {
-        let Assignment { task: id, name, attempt, .. } = task;
+        let Assignment { task: id, name, attempt, .. } = job;
         let duration = self.duration;
         self.monitor.record_outcome(name, outcome, duration);
         let reason = truncate(reason, MAX_REASON_BYTES);
@@ -59,7 +59,7 @@ impl AttemptLog {
     }
 }
 
-/// Returns the trace ID in a task's W3C `traceparent`, if it has a valid one.
+/// Returns the trace ID in a job's W3C `traceparent`, if it has a valid one.
 pub(super) fn trace_id(details: &AttemptDetails) -> Option<String> {
     let id = details.metadata.get("traceparent")?.split('-').nth(1)?;
     (id.len() == 32 && id.bytes().all(|byte| byte.is_ascii_hexdigit())).then(|| id.to_owned())

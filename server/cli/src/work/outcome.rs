@@ -10,8 +10,8 @@ use super::attempt_log::AttemptLog;
 use super::pool::Ending;
 use super::protocol::FinalFailure;
 
-/// The delay before a task returns to the queue at its handler's request. Without it, a handler
-/// that always gives its task back would run in a tight loop.
+/// The delay before a job returns to the queue at its handler's request. Without it, a handler
+/// that always gives its job back would run in a tight loop.
 const GIVE_BACK_DELAY: Duration = Duration::from_millis(100);
 
 /// The supervisor's observations of an attempt, apart from its ending.
@@ -28,25 +28,25 @@ pub(super) struct AttemptNotes {
 pub(super) struct Written {
     /// Whether an outcome could not be recorded.
     pub(super) is_lost: bool,
-    /// The task's failure, if it is final and the child has had no chance to log it.
+    /// The job's failure, if it is final and the child has had no chance to log it.
     pub(super) unseen: Option<FinalFailure>,
 }
 
-/// Settles a task whose handler has ended. The log line follows the commit, so `done` means that
+/// Settles a job whose handler has ended. The log line follows the commit, so `done` means that
 /// the result is stored.
 pub(super) async fn record(
     host: &HostHandle,
-    task: &Assignment,
+    job: &Assignment,
     ending: Ending,
     AttemptNotes { stack, has_exited, .. }: AttemptNotes,
     log: AttemptLog,
 ) -> Written {
-    let is_last = || host.terms(task).is_some_and(|terms| terms.is_last);
+    let is_last = || host.terms(job).is_some_and(|terms| terms.is_last);
     let mut is_unseen = has_exited && stack.is_empty() && is_last();
     let (outcome, reason, trace, recorded) = match ending {
         Ending::Outcome(HandlerOutcome::Declined { reason, fallback }) => {
             is_unseen = true;
-            let declined = host.decline(task, reason.clone(), fallback).await;
+            let declined = host.decline(job, reason.clone(), fallback).await;
             let outcome = if matches!(declined, Ok(false)) { "failed" } else { "declined" };
             (outcome, reason, String::new(), declined.map(drop))
         }
@@ -54,9 +54,9 @@ pub(super) async fn record(
             if ended == HandlerOutcome::GivenBack {
                 tokio::time::sleep(GIVE_BACK_DELAY).await;
             }
-            let OutcomeReport { outcome, reason, trace } = describe(host, task, &ended);
+            let OutcomeReport { outcome, reason, trace } = describe(host, job, &ended);
             let has_result = matches!(ended, HandlerOutcome::Done(_));
-            match host.finish(task, ended).await {
+            match host.finish(job, ended).await {
                 // The worker has failed the attempt, because the result is too large.
                 Err(error) if has_result && error.kind() == ErrorKind::InvalidArgument => {
                     is_unseen = true;
@@ -66,15 +66,15 @@ pub(super) async fn record(
             }
         }
         Ending::TimedOut(reason) => {
-            let recorded = host.time_out_at(task, reason.clone(), stack.clone()).await;
+            let recorded = host.time_out_at(job, reason.clone(), stack.clone()).await;
             ("timed-out", reason, stack, recorded)
         }
         Ending::Interrupted(reason) => {
-            set_return_reason(host, task, ReturnReason::Interrupted);
-            ("returned", reason, String::new(), host.release(task).await)
+            set_return_reason(host, job, ReturnReason::Interrupted);
+            ("returned", reason, String::new(), host.release(job).await)
         }
         Ending::Revoked(cause, reason) => {
-            host.free_slot(task);
+            host.free_slot(job);
             let outcome = match cause {
                 Cause::Cancelled => "cancelled",
                 Cause::Deadline => "timed-out",
@@ -88,13 +88,13 @@ pub(super) async fn record(
     let is_final = is_unseen && !is_lost && matches!(outcome, "failed" | "timed-out");
     match recorded {
         Err(error) if outcome == "done" || error.kind() != ErrorKind::ClaimLost => {
-            log.report(task, "lost", &describe_loss(outcome, &error), &trace);
+            log.report(job, "lost", &describe_loss(outcome, &error), &trace);
         }
-        // If the master has revoked a task that failed anyway, the failure is the better report.
-        _ => log.report(task, outcome, &reason, &trace),
+        // If the master has revoked a job that failed anyway, the failure is the better report.
+        _ => log.report(job, outcome, &reason, &trace),
     }
 
-    let Assignment { task: id, name, attempt, .. } = task;
+    let Assignment { task: id, name, attempt, .. } = job;
     let unseen = is_final.then(|| FinalFailure {
         id: id.to_string(),
         name: name.clone(),
@@ -111,7 +111,7 @@ struct OutcomeReport {
     trace: String,
 }
 
-fn describe(host: &HostHandle, task: &Assignment, outcome: &HandlerOutcome) -> OutcomeReport {
+fn describe(host: &HostHandle, job: &Assignment, outcome: &HandlerOutcome) -> OutcomeReport {
     let (name, reason, trace) = match outcome {
         HandlerOutcome::Done(_) => ("done", "", ""),
         HandlerOutcome::Forwarded(other) => {
@@ -120,7 +120,7 @@ fn describe(host: &HostHandle, task: &Assignment, outcome: &HandlerOutcome) -> O
         }
         // Only `Retry` sets a delay. On the last attempt, it fails the job like any exception.
         HandlerOutcome::Failed { failure, delay: Some(_), .. }
-            if host.terms(task).is_some_and(|terms| !terms.is_last) =>
+            if host.terms(job).is_some_and(|terms| !terms.is_last) =>
         {
             ("retry", &*failure.reason, "")
         }

@@ -279,7 +279,7 @@ impl Process {
     }
 
     /// Serves the child, and then kills what is left of it. The exit must not be reported earlier,
-    /// because the pool then returns the tasks to the queue.
+    /// because the pool then returns the jobs to the queue.
     async fn run(mut self, mut requests: UnboundedReceiver<ProcessRequest>) -> ChildExit {
         let exit = self.serve(&mut requests).await.unwrap_or_else(ChildExit::Broken);
 
@@ -293,7 +293,7 @@ impl Process {
             let _ = kill_process_group(group, Signal::KILL);
         }
 
-        // The child may have finished a task just before its end.
+        // The child may have finished a job just before its end.
         if !matches!(exit, ChildExit::Broken(_)) {
             drop(self.catch_up().await);
         }

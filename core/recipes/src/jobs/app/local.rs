@@ -152,9 +152,9 @@ impl LocalRunner {
                         runner.attempts.remove(&key);
                     });
                 }
-                WorkerEvent::Revoked { task, token, .. } => {
-                    if !self.attempts.cancel(&(token, task.clone())) {
-                        self.host.free_slot(&(task, token));
+                WorkerEvent::Revoked { task: job, token, .. } => {
+                    if !self.attempts.cancel(&(token, job.clone())) {
+                        self.host.free_slot(&(job, token));
                     }
                 }
                 WorkerEvent::SessionLost | WorkerEvent::SessionRenewed => {}

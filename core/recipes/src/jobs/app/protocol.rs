@@ -159,24 +159,24 @@ pub enum ChildMessage {
         /// Whether the arguments do not fit the function, so that another worker should try.
         #[serde(default)]
         declined: bool,
-        /// The payload with which a declined task continues if no worker accepts its own.
+        /// The payload with which a declined job continues if no worker accepts its own.
         fallback: Option<String>,
         elapsed_us: Option<u64>,
     },
-    /// The handler has given the task back, has stopped on request, or has not been called.
+    /// The handler has given the job back, has stopped on request, or has not been called.
     GiveBack {
         run: u64,
     },
-    /// The child is in a doubtful state, and asks to be replaced after its running tasks.
+    /// The child is in a doubtful state, and asks to be replaced after its running jobs.
     Retire {
-        /// An error that may have left a running task waiting for ever. It completes the sentence
+        /// An error that may have left a running job waiting for ever. It completes the sentence
         /// "the process ...".
         fault: Option<String>,
-        /// Whether the child can keep taking tasks until there is room for its replacement.
+        /// Whether the child can keep taking jobs until there is room for its replacement.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         can_wait: bool,
-        /// Whether a stopped task may have left threads or programs running. If a task of the child
-        /// is lost, the child as a whole must then exit within that task's `kill_in_ms`.
+        /// Whether a stopped job may have left threads or programs running. If a job of the child
+        /// is lost, the child as a whole must then exit within that job's `kill_in_ms`.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         has_left_work: bool,
     },

@@ -1,22 +1,22 @@
-//! Ends the threads and programs of a lost task before another worker can start that task.
+//! Ends the threads and programs of a lost job before another worker can start that job.
 //!
 //! A handler's return normally cancels its kill. If the child reports that work is left, the kill
-//! stays in force, and the task is settled only when the child has exited. The child can use the
+//! stays in force, and the job is settled only when the child has exited. The child can use the
 //! time until then for its clean-up.
 //!
-//! A child that reports nothing keeps its whole clean-up, which can hold the data of earlier tasks.
+//! A child that reports nothing keeps its whole clean-up, which can hold the data of earlier jobs.
 
 use tokio::time::Instant;
 
 use super::child::{ChildPhase, PoolChild, Slot, Verdict};
 use super::{ChildId, Pool, PoolCommand};
 
-/// The threads and programs that lost tasks may have left running in a child.
+/// The threads and programs that lost jobs may have left running in a child.
 #[derive(Debug)]
 pub(super) struct LostWork {
-    /// The earliest time at which a handler of those tasks would have been killed.
+    /// The earliest time at which a handler of those jobs would have been killed.
     kill_at: Instant,
-    /// The commands that settle the tasks, and so allow their retries.
+    /// The commands that settle the jobs, and so allow their retries.
     pub(super) settlements: Vec<PoolCommand>,
 }
 
@@ -28,8 +28,8 @@ impl LostWork {
 }
 
 impl PoolChild {
-    /// Returns `true` if the handler of a lost task, or work that it has left, may be running.
-    pub(super) fn has_lost_task(&self) -> bool {
+    /// Returns `true` if the handler of a lost job, or work that it has left, may be running.
+    pub(super) fn has_lost_job(&self) -> bool {
         self.lost_work.is_some() || self.slots.iter().any(Slot::is_lost)
     }
 
@@ -41,8 +41,8 @@ impl PoolChild {
 }
 
 impl Pool {
-    /// Handles a child's report that a task may have left work running. It has no effect unless the
-    /// child has a lost task.
+    /// Handles a child's report that a job may have left work running. It has no effect unless the
+    /// child has a lost job.
     pub(in crate::work) fn on_left_work(&mut self, id: ChildId) {
         let Some(child) = self.children.get_mut(&id) else { return };
         let losses = child.slots.iter().filter_map(Slot::stop).filter(|stop| stop.is_loss());
@@ -56,7 +56,7 @@ impl Pool {
         }
     }
 
-    /// Kills a child that has not exited when the work of its lost tasks must end, unless that
+    /// Kills a child that has not exited when the work of its lost jobs must end, unless that
     /// would also end a handler that may continue.
     pub(super) fn expire_lost_work(&mut self, id: ChildId, now: Instant) {
         let Some(child) = self.children.get_mut(&id) else { return };
@@ -71,7 +71,7 @@ impl Pool {
             tracing::warn!("a process with a lost task has not exited in time; killing it");
             self.kill(id, Verdict::Innocent("the process was killed to stop a lost task".into()));
         } else if let Some(work) = child.lost_work.take() {
-            // The handler that continues may be waiting for one of the lost tasks.
+            // The handler that continues may be waiting for one of the lost jobs.
             self.commands.extend(work.settlements);
         }
     }

@@ -1,4 +1,4 @@
-//! Slows down the replacement of children that fail without running a task.
+//! Slows down the replacement of children that fail without running a job.
 
 use std::time::Duration;
 

@@ -1,8 +1,8 @@
 //! The supervisor's end of the socket to a child.
 //!
-//! A child writes once for each task, so that a crash loses no result. Every write wakes the
+//! A child writes once for each job, so that a crash loses no result. Every write wakes the
 //! runtime while the socket is registered for reading, even if nothing awaits it. The registration
-//! can therefore be suspended, and one read then serves many tasks.
+//! can therefore be suspended, and one read then serves many jobs.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep_until};
 
 /// The time for which reads are deferred. Tokio rounds it up to the next millisecond.
 const READ_DELAY: Duration = Duration::from_micros(100);
-/// The least room for one read. It holds the answers to a full queue of tasks with short results.
+/// The least room for one read. It holds the answers to a full queue of jobs with short results.
 const READ_BYTES: usize = 64 << 10;
 
 /// The outcome of [`ChildSocket::transfer`].

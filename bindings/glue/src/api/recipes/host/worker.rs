@@ -7,7 +7,7 @@ use crate::api::{Arg, Default, Kind, Operation, Ordering};
 const WORKER_ID: Arg =
     arg("id", Kind::Text, "The ID of this worker. If empty, a unique ID is generated.");
 const CAPACITY: Arg =
-    arg("capacity", Kind::U32, "The maximum number of tasks that run at the same time.");
+    arg("capacity", Kind::U32, "The maximum number of jobs that run at the same time.");
 const ABILITIES: Arg =
     arg("abilities", Kind::TextList, "The abilities that the application declares.");
 
@@ -23,7 +23,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
             arg(
                 "handlers",
                 Kind::TextList,
-                "The name of each handler. An empty name is the handler of unnamed tasks.",
+                "The name of each handler. An empty name is the handler of unnamed jobs.",
             ),
         ],
         result: "recipe",

@@ -9,17 +9,17 @@ use super::{NOTHING, Scene, ordinary, settings, terms};
 use crate::work::pool::PoolSettings;
 use crate::work::pool::offers::{MAX_SILENCE, QUEUE_LENGTH};
 
-/// The number of tasks that fill a child without `--concurrency`.
+/// The number of jobs that fill a child without `--concurrency`.
 const FULL: u32 = QUEUE_LENGTH as u32 + 1;
 
-fn each(verb: &str, tasks: RangeInclusive<u32>) -> Vec<String> {
-    tasks.map(|task| format!("{verb} t-{task}")).collect()
+fn each(verb: &str, jobs: RangeInclusive<u32>) -> Vec<String> {
+    jobs.map(|job| format!("{verb} t-{job}")).collect()
 }
 
 impl Scene {
-    fn offer_all(&mut self, tasks: RangeInclusive<u32>, name: &str) -> Vec<String> {
-        for task in tasks {
-            self.add_offer(task, name, ordinary());
+    fn offer_all(&mut self, jobs: RangeInclusive<u32>, name: &str) -> Vec<String> {
+        for job in jobs {
+            self.add_offer(job, name, ordinary());
         }
         self.plan()
     }
@@ -29,13 +29,13 @@ impl Scene {
     }
 }
 
-/// Returns a pool whose only child has received a full batch, and is running its task 10.
+/// Returns a pool whose only child has received a full batch, and is running its job 10.
 fn in_the_middle_of_a_batch() -> Scene {
     let mut scene = Scene::new(settings(1, 1));
     assert_eq!(scene.offer_all(1..=FULL, "sync"), each("Start", 1..=FULL));
-    for task in 1..10 {
-        scene.call(task);
-        assert_eq!(scene.answer(task), [format!("Done t-{task}")]);
+    for job in 1..10 {
+        scene.call(job);
+        assert_eq!(scene.answer(job), [format!("Done t-{job}")]);
     }
     scene.call(10);
     scene
@@ -51,7 +51,7 @@ fn batch_is_spread_evenly_and_in_order() {
 }
 
 #[test]
-fn batch_avoids_a_child_with_a_slow_task() {
+fn batch_avoids_a_child_with_a_slow_job() {
     let mut scene = Scene::new(settings(2, 1));
     scene.start(1, "sync", AttemptTerms::default());
     scene.wait(MAX_SILENCE);
@@ -60,33 +60,33 @@ fn batch_avoids_a_child_with_a_slow_task() {
 }
 
 #[test]
-fn batch_ends_at_a_task_that_must_not_start_twice() {
+fn batch_ends_at_a_job_that_must_not_start_twice() {
     let mut scene = Scene::new(settings(1, 1));
-    for task in 1..=3 {
-        scene.add_offer(task, "sync", ordinary());
+    for job in 1..=3 {
+        scene.add_offer(job, "sync", ordinary());
     }
     scene.add_offer(4, "sync", terms(|terms| terms.runs_once = true));
     assert_eq!(scene.offer_all(5..=9, "sync"), each("Start", 1..=3));
 }
 
 #[test]
-fn blocking_task_of_a_batch_never_waits_among_shared_ones() {
+fn blocking_job_of_a_batch_never_waits_among_shared_ones() {
     let mut scene = Scene::new(settings(1, 2));
-    for (task, name) in (1..).zip(["async", "async", "async", "sync", "async"]) {
-        scene.add_offer(task, name, ordinary());
+    for (job, name) in (1..).zip(["async", "async", "async", "sync", "async"]) {
+        scene.add_offer(job, name, ordinary());
     }
     assert_eq!(scene.plan(), ["Start t-1", "Start t-2", "Start t-3", "Start t-5"]);
 }
 
 #[test]
-fn batch_ends_with_the_last_task_of_a_child() {
-    let mut scene = Scene::new(PoolSettings { max_tasks: Some(5), ..settings(2, 1) });
+fn batch_ends_with_the_last_job_of_a_child() {
+    let mut scene = Scene::new(PoolSettings { max_jobs: Some(5), ..settings(2, 1) });
     assert_eq!(scene.offer_all(1..=20, "sync"), each("Start", 1..=10));
     assert_eq!(scene.loads(), [5, 5]);
 }
 
 #[test]
-fn crash_in_a_batch_fails_only_the_running_task() {
+fn crash_in_a_batch_fails_only_the_running_job() {
     let mut commands = in_the_middle_of_a_batch().crash(1);
     assert_eq!(commands.pop().unwrap(), "Spawn");
     assert_eq!(commands[..2], ["Suspect t-10", "Failed t-10"]);
@@ -94,7 +94,7 @@ fn crash_in_a_batch_fails_only_the_running_task() {
 }
 
 #[test]
-fn slow_task_in_a_batch_loses_the_rest_at_their_deadline() {
+fn slow_job_in_a_batch_loses_the_rest_at_their_deadline() {
     let mut scene = in_the_middle_of_a_batch();
     assert_eq!(scene.wait(HANDOVER_TIMEOUT), ["CatchUp(1)"]);
     scene.pool.on_caught_up(1, scene.now);
@@ -103,7 +103,7 @@ fn slow_task_in_a_batch_loses_the_rest_at_their_deadline() {
 }
 
 #[test]
-fn cancellation_in_a_batch_spares_the_other_tasks() {
+fn cancellation_in_a_batch_spares_the_other_jobs() {
     let mut scene = in_the_middle_of_a_batch();
     assert_eq!(scene.revoke(11, Cause::Cancelled), ["Cancel t-11 3s"]);
     assert_eq!(scene.answer(10), ["Done t-10"]);
@@ -114,12 +114,12 @@ fn cancellation_in_a_batch_spares_the_other_tasks() {
 }
 
 #[test]
-fn stop_in_a_batch_finishes_the_running_task_and_withdraws_the_rest() {
+fn stop_in_a_batch_finishes_the_running_job_and_withdraws_the_rest() {
     let mut scene = in_the_middle_of_a_batch();
     scene.pool.on_signal(scene.now);
     assert_eq!(scene.plan(), ["Resign"]);
     assert_eq!(scene.answer(10), ["Done t-10"]);
-    let mut commands: Vec<_> = (11..=FULL).flat_map(|task| scene.obey(task)).collect();
+    let mut commands: Vec<_> = (11..=FULL).flat_map(|job| scene.obey(job)).collect();
     assert_eq!(commands.pop().unwrap(), "Close(1)");
     assert_eq!(commands, each("Release", 11..=FULL));
 }
@@ -127,10 +127,10 @@ fn stop_in_a_batch_finishes_the_running_task_and_withdraws_the_rest() {
 #[test]
 fn lost_session_in_a_batch_ends_only_the_running_attempt() {
     let mut scene = in_the_middle_of_a_batch();
-    for task in 10..=FULL {
-        assert_eq!(scene.revoke(task, Cause::Vanished), [format!("Cancel t-{task} 500ms")]);
+    for job in 10..=FULL {
+        assert_eq!(scene.revoke(job, Cause::Vanished), [format!("Cancel t-{job} 500ms")]);
     }
     assert_eq!(scene.obey(10), ["Revoked t-10"]);
-    let commands: Vec<_> = (11..=FULL).flat_map(|task| scene.obey(task)).collect();
+    let commands: Vec<_> = (11..=FULL).flat_map(|job| scene.obey(job)).collect();
     assert_eq!(commands, each("FreeSlot", 11..=FULL));
 }

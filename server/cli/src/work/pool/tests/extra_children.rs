@@ -13,7 +13,7 @@ fn alone() -> AttemptTerms {
 }
 
 #[test]
-fn task_that_needs_a_child_to_itself_gets_an_extra_one() {
+fn job_that_needs_a_child_to_itself_gets_an_extra_one() {
     for (name, terms) in [("async", alone()), ("sync", AttemptTerms::default())] {
         let mut scene = Scene::new(settings(1, 4));
         scene.start(1, "async", AttemptTerms::default());
@@ -22,7 +22,7 @@ fn task_that_needs_a_child_to_itself_gets_an_extra_one() {
         assert_eq!(scene.ready(extra), [format!("RecordStart t-2 in {extra}")]);
         scene.confirm(2);
         assert_eq!(scene.answer(2), ["Done t-2"]);
-        // Shared tasks must not occupy the extra child.
+        // Shared jobs must not occupy the extra child.
         assert_eq!(scene.pool.capacity(), 4);
         assert_eq!(scene.offer(4, "async", AttemptTerms::default()), ["RecordStart t-4 in 1"]);
         assert_eq!(scene.wait(EXTRA_IDLE_TIME), [format!("Close({extra})")]);
@@ -30,7 +30,7 @@ fn task_that_needs_a_child_to_itself_gets_an_extra_one() {
 }
 
 #[test]
-fn async_task_that_runs_alone_leaves_room_for_the_tasks_that_it_waits_for() {
+fn async_job_that_runs_alone_leaves_room_for_the_jobs_that_it_waits_for() {
     let mut scene = Scene::new(settings(1, 4));
     scene.start(1, "async", alone());
     scene.ready(scene.last_child);
@@ -40,12 +40,12 @@ fn async_task_that_runs_alone_leaves_room_for_the_tasks_that_it_waits_for() {
 }
 
 #[test]
-fn tasks_that_run_alone_leave_one_child_for_shared_tasks() {
+fn jobs_that_run_alone_leave_one_child_for_shared_jobs() {
     for (name, limit) in [("sync", 2), ("async", 4)] {
         let mut scene = Scene::new(settings(2, 4));
-        for task in 1..=limit {
-            assert!(scene.pool.exclusive_capacity() >= Some(task));
-            scene.start(task, name, alone());
+        for job in 1..=limit {
+            assert!(scene.pool.exclusive_capacity() >= Some(job));
+            scene.start(job, name, alone());
             scene.ready(scene.last_child);
         }
         assert_eq!(scene.pool.exclusive_capacity(), Some(limit));
@@ -59,7 +59,7 @@ fn tasks_that_run_alone_leave_one_child_for_shared_tasks() {
 }
 
 #[test]
-fn exclusive_task_is_not_offered_again_until_a_child_can_take_it() {
+fn exclusive_job_is_not_offered_again_until_a_child_can_take_it() {
     let mut scene = Scene::new(settings(1, 4));
     scene.start(1, "async", AttemptTerms::default());
     assert_eq!(scene.pool.exclusive_capacity(), Some(1));
@@ -74,7 +74,7 @@ fn exclusive_task_is_not_offered_again_until_a_child_can_take_it() {
 }
 
 #[test]
-fn cancelled_task_counts_towards_the_exclusive_capacity_because_it_stays_assigned() {
+fn cancelled_job_counts_towards_the_exclusive_capacity_because_it_stays_assigned() {
     let mut scene = Scene::new(settings(1, 4));
     scene.start(1, "sync", AttemptTerms::default());
     let capacity = scene.pool.exclusive_capacity();
@@ -82,7 +82,7 @@ fn cancelled_task_counts_towards_the_exclusive_capacity_because_it_stays_assigne
     assert_eq!(scene.pool.exclusive_capacity(), capacity);
 }
 
-/// Returns a pool whose only child is ready, and replaces one that a task has crashed.
+/// Returns a pool whose only child is ready, and replaces one that a job has crashed.
 fn after_crash() -> Scene {
     let mut scene = Scene::new(settings(1, 4));
     scene.start(1, "async", alone());
@@ -92,26 +92,26 @@ fn after_crash() -> Scene {
 }
 
 #[test]
-fn tasks_that_end_their_children_leave_one_for_shared_tasks() {
+fn jobs_that_end_their_children_leave_one_for_shared_jobs() {
     let mut scene = after_crash();
-    for task in 2..5 {
+    for job in 2..5 {
         assert_eq!(scene.pool.exclusive_capacity(), Some(1));
-        assert_eq!(scene.offer(task, "async", alone()), ["Spawn"]);
-        assert_eq!(scene.wait(HANDOVER_TIMEOUT), [format!("FreeSlot t-{task}")]);
+        assert_eq!(scene.offer(job, "async", alone()), ["Spawn"]);
+        assert_eq!(scene.wait(HANDOVER_TIMEOUT), [format!("FreeSlot t-{job}")]);
         assert_eq!(scene.pool.exclusive_capacity(), Some(0));
         scene.ready(scene.last_child);
-        scene.start(task, "async", alone());
+        scene.start(job, "async", alone());
         scene.start(9, "async", AttemptTerms::default());
         scene.answer(9);
-        scene.crash(scene.child_of(scene.run_of(task)).unwrap());
+        scene.crash(scene.child_of(scene.run_of(job)).unwrap());
     }
     scene.wait(EXTRA_IDLE_TIME);
     scene.start(5, "async", alone());
 }
 
 #[test]
-fn tasks_that_retire_their_children_leave_one_for_shared_tasks() {
-    let mut scene = Scene::new(PoolSettings { max_tasks: Some(1), ..settings(1, 4) });
+fn jobs_that_retire_their_children_leave_one_for_shared_jobs() {
+    let mut scene = Scene::new(PoolSettings { max_jobs: Some(1), ..settings(1, 4) });
     scene.start(1, "sync", AttemptTerms::default());
     scene.answer(1);
     scene.ready(scene.last_child);
@@ -120,12 +120,12 @@ fn tasks_that_retire_their_children_leave_one_for_shared_tasks() {
 }
 
 #[test]
-fn reserved_child_does_not_lower_the_number_of_tasks_that_run_alone() {
+fn reserved_child_does_not_lower_the_number_of_jobs_that_run_alone() {
     let mut scene = after_crash();
-    for task in 2..4 {
-        assert_eq!(scene.offer(task, "async", alone()), ["Spawn"]);
+    for job in 2..4 {
+        assert_eq!(scene.offer(job, "async", alone()), ["Spawn"]);
         scene.ready(scene.last_child);
-        assert_eq!(scene.confirm(task), [format!("Start t-{task}")]);
+        assert_eq!(scene.confirm(job), [format!("Start t-{job}")]);
     }
     assert_eq!(scene.pool.exclusive_capacity(), Some(2));
     scene.start(4, "async", AttemptTerms::default());
@@ -141,7 +141,7 @@ fn no_child_is_reserved_while_others_fail_to_start() {
 }
 
 #[test]
-fn exclusive_task_is_not_offered_while_the_spare_child_loads() {
+fn exclusive_job_is_not_offered_while_the_spare_child_loads() {
     let mut scene = Scene::new(settings(2, 4));
     scene.start(1, "async", alone());
     scene.start(2, "async", alone());
@@ -151,12 +151,12 @@ fn exclusive_task_is_not_offered_while_the_spare_child_loads() {
 }
 
 #[test]
-fn short_exclusive_tasks_may_wait_for_a_child() {
+fn short_exclusive_jobs_may_wait_for_a_child() {
     let mut scene = Scene::new(settings(1, 4));
     for (name, capacity) in [("async", 1), ("sync", 9)] {
-        for task in 0..16 {
-            scene.start(task, name, AttemptTerms::default());
-            scene.answer(task);
+        for job in 0..16 {
+            scene.start(job, name, AttemptTerms::default());
+            scene.answer(job);
         }
         assert_eq!(scene.pool.exclusive_capacity(), Some(capacity));
     }
@@ -172,7 +172,7 @@ fn large_pool_loads_in_stages() {
 }
 
 #[test]
-fn child_that_can_wait_takes_tasks_until_it_can_be_replaced() {
+fn child_that_can_wait_takes_jobs_until_it_can_be_replaced() {
     let mut scene = Scene::new(settings(1, 4));
     scene.start(1, "async", AttemptTerms::default());
     scene.pool.retire_when_replaceable(1);

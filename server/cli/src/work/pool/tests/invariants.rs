@@ -7,7 +7,7 @@ use fastrand::Rng;
 use pinfold_recipes::Cause;
 use pinfold_recipes::internal::HandlerOutcome;
 
-use super::{Scene, settings, task_id, terms};
+use super::{Scene, job_id, settings, terms};
 use crate::work::pool::child::{ChildPhase, PoolChild, Slot, SlotStage};
 use crate::work::pool::offers::QUEUE_LENGTH;
 use crate::work::pool::{ChildId, Pool, PoolEnd, PoolSettings};
@@ -39,42 +39,36 @@ impl Pool {
     fn check_child(&self, child: &PoolChild) {
         let slots = &child.slots;
         let max_handlers = child.max_handlers(self.settings.concurrency);
-        assert!(slots.len() <= max_handlers + QUEUE_LENGTH, "a child has too many tasks");
-        assert!(
-            slots.len() + child.taken_back.len() <= child.tasks as usize,
-            "a task is uncounted"
-        );
-        assert!(
-            self.settings.max_tasks.is_none_or(|max| child.tasks <= max),
-            "a child is overused"
-        );
+        assert!(slots.len() <= max_handlers + QUEUE_LENGTH, "a child has too many jobs");
+        assert!(slots.len() + child.taken_back.len() <= child.jobs as usize, "a job is uncounted");
+        assert!(self.settings.max_jobs.is_none_or(|max| child.jobs <= max), "a child is overused");
         if matches!(child.phase, ChildPhase::Loading { .. } | ChildPhase::Closing { .. }) {
-            assert!(child.is_idle(), "a child has tasks while it is {:?}", child.phase);
+            assert!(child.is_idle(), "a child has jobs while it is {:?}", child.phase);
         }
 
         for (position, slot) in slots.iter().enumerate() {
-            let task = &slot.run.task.task;
-            assert_eq!(slot.is_exclusive, slots[0].is_exclusive, "the kind of {task}");
-            assert!(slot.is_sent() || slot.stopping.is_none(), "{task} is stopped but not sent");
+            let job = &slot.run.job.task;
+            assert_eq!(slot.is_exclusive, slots[0].is_exclusive, "the kind of {job}");
+            assert!(slot.is_sent() || slot.stopping.is_none(), "{job} is stopped but not sent");
             if slot.take_back_at.is_some() {
                 let is_waiting = matches!(slot.stage, SlotStage::Sent | SlotStage::Receiving(_));
-                assert!(is_waiting, "{task} can be taken back while it is {:?}", slot.stage);
+                assert!(is_waiting, "{job} can be taken back while it is {:?}", slot.stage);
             } else {
-                assert!(position < max_handlers, "{task} is queued without a deadline");
+                assert!(position < max_handlers, "{job} is queued without a deadline");
             }
             if let (ChildPhase::Ready, Some((deadline, _))) = (&child.phase, slot.deadline()) {
-                assert!(self.wake_at <= deadline, "the pool sleeps past the time limit of {task}");
+                assert!(self.wake_at <= deadline, "the pool sleeps past the time limit of {job}");
             }
         }
     }
 }
 
-fn task_number(slot: &Slot) -> u32 {
-    slot.run.task.task.as_str().trim_start_matches("t-").parse().unwrap()
+fn job_number(slot: &Slot) -> u32 {
+    slot.run.job.task.as_str().trim_start_matches("t-").parse().unwrap()
 }
 
 impl Scene {
-    fn offer_random_task(&mut self, task: u32, random: &mut Rng) -> Vec<String> {
+    fn offer_random_job(&mut self, job: u32, random: &mut Rng) -> Vec<String> {
         let terms = terms(|terms| {
             terms.runs_at_once = random.bool();
             terms.needs_own_process = !terms.runs_at_once && random.u8(..4) == 0;
@@ -82,10 +76,10 @@ impl Scene {
                 terms.time_limit = Some(Duration::from_millis(random.u64(1..2_000)));
             }
         });
-        self.offer(task, if random.bool() { "async" } else { "sync" }, terms)
+        self.offer(job, if random.bool() { "async" } else { "sync" }, terms)
     }
 
-    /// Lets a child, or one of its tasks, take the next step that the protocol allows.
+    /// Lets a child, or one of its jobs, take the next step that the protocol allows.
     fn advance_child(&mut self, id: ChildId, random: &mut Rng) -> Vec<String> {
         let child = &self.pool.children[&id];
         match child.phase {
@@ -100,24 +94,24 @@ impl Scene {
 
         let unqueued = child.slots.iter().take(child.max_handlers(self.pool.settings.concurrency));
         let Some(slot) = random.choice(unqueued) else { return Vec::new() };
-        let task = task_number(slot);
+        let job = job_number(slot);
         match slot.stage {
-            SlotStage::Starting => self.confirm(task),
-            SlotStage::Running => self.answer(task),
+            SlotStage::Starting => self.confirm(job),
+            SlotStage::Running => self.answer(job),
             SlotStage::Sent | SlotStage::Receiving(_) => {
-                self.call(task);
+                self.call(job);
                 self.plan()
             }
         }
     }
 }
 
-/// Checks after each random event that the pool holds exactly the tasks that it has not settled.
+/// Checks after each random event that the pool holds exactly the jobs that it has not settled.
 fn run_history(seed: u64) {
     let random = &mut Rng::with_seed(seed);
-    let max_tasks = [None, Some(5)][random.usize(..2)];
+    let max_jobs = [None, Some(5)][random.usize(..2)];
     let mut scene =
-        Scene::new(PoolSettings { max_tasks, ..settings(random.usize(1..4), random.usize(1..4)) });
+        Scene::new(PoolSettings { max_jobs, ..settings(random.usize(1..4), random.usize(1..4)) });
     let mut open = BTreeSet::new();
 
     for step in 0..300 {
@@ -127,8 +121,8 @@ fn run_history(seed: u64) {
         let child = random.choice(scene.pool.children.keys().copied());
         let commands = match (random.u8(..100), child) {
             (0..20, _) => {
-                open.insert(task_id(step).to_string());
-                scene.offer_random_task(step, random)
+                open.insert(job_id(step).to_string());
+                scene.offer_random_job(step, random)
             }
             (20..75, Some(id)) => scene.advance_child(id, random),
             (75..77, Some(id)) => scene.crash(id),
@@ -139,7 +133,7 @@ fn run_history(seed: u64) {
             (85..90, Some(id)) => {
                 let Some(slot) = random.choice(&scene.pool.children[&id].slots) else { continue };
                 let cause = if random.bool() { Cause::Cancelled } else { Cause::Vanished };
-                scene.revoke(task_number(slot), cause)
+                scene.revoke(job_number(slot), cause)
             }
             _ => scene.wait(Duration::from_millis(1 << random.u8(..13))),
         };
@@ -148,20 +142,20 @@ fn run_history(seed: u64) {
             let words: Vec<_> = command.split(' ').collect();
             if let [
                 "FreeSlot" | "Release" | "Done" | "Failed" | "TimedOut" | "Interrupted" | "Revoked",
-                task,
+                job,
                 ..,
             ] = words[..]
             {
-                assert!(open.remove(task), "seed {seed}: {task} is settled twice");
+                assert!(open.remove(job), "seed {seed}: {job} is settled twice");
             }
         }
         let held: BTreeSet<_> =
-            scene.pool.all_slots().map(|slot| slot.run.task.task.to_string()).collect();
+            scene.pool.all_slots().map(|slot| slot.run.job.task.to_string()).collect();
         assert_eq!(held, open, "seed {seed}, after {commands:?}");
     }
 }
 
 #[test]
-fn random_events_settle_each_task_once() {
+fn random_events_settle_each_job_once() {
     (0..100).for_each(run_history);
 }

@@ -1,4 +1,4 @@
-//! Tests that the work of a lost task ends before its retry, and that no other child pays for that.
+//! Tests that the work of a lost job ends before its retry, and that no other child pays for that.
 
 use pinfold_recipes::Cause;
 use pinfold_recipes::internal::AttemptTerms;
@@ -11,15 +11,15 @@ fn last_attempt() -> AttemptTerms {
     terms(|terms| terms.may_run_through_outage = true)
 }
 
-/// Revokes a task in child 1, which then reports left work and asks to retire.
-fn leave_work(scene: &mut Scene, task: u32, cause: Cause) {
-    scene.revoke(task, cause);
+/// Revokes a job in child 1, which then reports left work and asks to retire.
+fn leave_work(scene: &mut Scene, job: u32, cause: Cause) {
+    scene.revoke(job, cause);
     scene.pool.on_left_work(1);
     scene.pool.retire(1);
     scene.plan();
 }
 
-/// Returns a pool whose only child is closing, with the work of the lost task 1.
+/// Returns a pool whose only child is closing, with the work of the lost job 1.
 fn closing_with_lost_work() -> Scene {
     let mut scene = alone(AttemptTerms::default());
     leave_work(&mut scene, 1, Cause::Vanished);
@@ -28,7 +28,7 @@ fn closing_with_lost_work() -> Scene {
 }
 
 #[test]
-fn task_is_settled_when_its_child_has_exited() {
+fn job_is_settled_when_its_child_has_exited() {
     assert_eq!(closing_with_lost_work().crash(1), ["Revoked t-1"]);
 }
 
@@ -65,7 +65,7 @@ fn kill_for_another_reason_gives_no_notice_and_precedes_the_settlement() {
 }
 
 #[test]
-fn child_keeps_its_clean_up_if_a_lost_task_has_left_nothing() {
+fn child_keeps_its_clean_up_if_a_lost_job_has_left_nothing() {
     let mut scene = alone(AttemptTerms::default());
     scene.revoke(1, Cause::Vanished);
     scene.pool.retire(1);
@@ -75,7 +75,7 @@ fn child_keeps_its_clean_up_if_a_lost_task_has_left_nothing() {
 }
 
 #[test]
-fn child_keeps_its_clean_up_if_no_other_worker_can_start_the_task() {
+fn child_keeps_its_clean_up_if_no_other_worker_can_start_the_job() {
     let cases = [(AttemptTerms::default(), Cause::Cancelled), (last_attempt(), Cause::Vanished)];
     for (terms, cause) in cases {
         let mut scene = alone(terms);
@@ -97,7 +97,7 @@ fn handler_that_may_continue_lifts_the_kill() {
 }
 
 #[test]
-fn child_takes_no_task_until_its_lost_handlers_have_returned() {
+fn child_takes_no_job_until_its_lost_handlers_have_returned() {
     let mut scene = with_neighbour(AttemptTerms::default());
     scene.revoke(2, Cause::Vanished);
     assert_eq!(scene.offer(3, "async", AttemptTerms::default()), NOTHING);
@@ -105,7 +105,7 @@ fn child_takes_no_task_until_its_lost_handlers_have_returned() {
 }
 
 #[test]
-fn child_that_cannot_retire_yet_takes_no_task_until_the_kill_is_lifted() {
+fn child_that_cannot_retire_yet_takes_no_job_until_the_kill_is_lifted() {
     let mut scene = with_neighbour(AttemptTerms::default());
     scene.revoke(2, Cause::Vanished);
     scene.pool.on_left_work(1);
