@@ -3,15 +3,13 @@
 use serde::ser::{self, Error as _, Serialize};
 use serde_json::Error;
 
-/// Fails if `value` contains a number that is not finite. `Some(NaN)` passes, and becomes `None`.
+/// Fails if `value` contains a number that is not finite.
 pub(super) fn check_finite(value: &(impl Serialize + ?Sized)) -> Result<(), Error> {
-    value.serialize(Check { is_optional: false })
+    value.serialize(Check)
 }
 
 /// A serializer that writes nothing.
-struct Check {
-    is_optional: bool,
-}
+struct Check;
 
 /// Implements methods that ignore their arguments.
 macro_rules! accept {
@@ -54,7 +52,7 @@ impl ser::Serializer for Check {
     }
 
     fn serialize_f64(self, number: f64) -> Result<(), Error> {
-        if number.is_finite() || self.is_optional {
+        if number.is_finite() {
             Ok(())
         } else {
             Err(Error::custom(format!("JSON cannot represent {number}")))
@@ -62,7 +60,7 @@ impl ser::Serializer for Check {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<(), Error> {
-        value.serialize(Check { is_optional: true })
+        value.serialize(self)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(
@@ -115,4 +113,15 @@ check_parts! {
     SerializeMap { serialize_key(), serialize_value() }
     SerializeStruct { serialize_field(&str) }
     SerializeStructVariant { serialize_field(&str) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::check_finite;
+
+    #[test]
+    fn optional_number_must_be_finite() {
+        assert!(check_finite(&[Some(1.0), None]).is_ok());
+        assert!(check_finite(&Some(f64::NAN)).is_err());
+    }
 }
