@@ -15,6 +15,7 @@ pub(crate) mod call_receipt;
 pub(crate) mod compact;
 pub(crate) mod error_type;
 mod fields;
+mod finished;
 #[cfg(test)]
 mod format_tests;
 mod id;
@@ -24,26 +25,30 @@ pub(crate) mod mark;
 pub(crate) mod metadata;
 pub(crate) mod needs;
 pub(crate) mod pointers;
+mod registration;
 pub(crate) mod row_id;
 pub(crate) mod starts;
 pub(crate) mod task_control;
+mod truncation;
 pub(crate) mod window;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use self::error_type::LastErrorType;
+pub(crate) use self::finished::{DeadHead, ResultHead};
 pub use self::id::JobId;
 use self::key_limit::KeyLimit;
 use self::links::Links;
 use self::mark::Mark;
 use self::metadata::Metadata;
 use self::needs::{Needs, task_ability};
-use crate::base::payload::decode;
+pub(crate) use self::registration::{ExclusiveSlots, WorkerHead, worker_head};
+pub use self::truncation::json_suffix;
+pub(crate) use self::truncation::{truncate_reason, truncate_trace};
 use crate::jobs::record::compact::CompactId;
 
 /// The default maximum number of attempts for a job.
@@ -58,15 +63,6 @@ pub const MAX_KEY: usize = 255;
 
 /// The maximum size of a progress report, in bytes.
 pub const MAX_PROGRESS: usize = 16_384;
-
-/// The maximum length of a stored failure reason, in bytes after JSON escaping. Longer reasons are
-/// truncated.
-pub(crate) const MAX_REASON: usize = 4_096;
-
-/// The maximum length of a stored stack trace, in bytes after JSON escaping. The middle of a longer
-/// trace is removed.
-const MAX_TRACE: usize = 8_192;
-const TRUNCATION_MARKER: &str = "\n[...]\n";
 
 /// The fields of a header that a later release has added. A header without such fields is decoded
 /// without buffering or extra allocation.
@@ -480,89 +476,6 @@ pub(crate) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// The header of a result.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ResultHead {
-    pub(crate) attempt: u32,
-    pub(crate) worker: String,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) id: String,
-    /// The czxid of the assignment that produced this result. After a lost reply, a worker uses
-    /// this value to recognize its own result.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) token: i64,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) key: String,
-    #[serde(rename = "submitted", default, skip_serializing_if = "is_default")]
-    pub(crate) submitted_ms: i64,
-    /// The time at which the job's last delay ended, or 0 if it had none.
-    #[serde(rename = "due", default, skip_serializing_if = "is_default")]
-    pub(crate) due_ms: i64,
-    #[serde(rename = "started", default, skip_serializing_if = "is_default")]
-    pub(crate) started_ms: i64,
-    #[serde(rename = "ended", default, skip_serializing_if = "is_default")]
-    pub(crate) ended_ms: i64,
-    /// See [`StoredOptions::keep_result_ms`].
-    #[serde(rename = "keep", default, skip_serializing_if = "is_default")]
-    pub(crate) keep_result_ms: u64,
-    /// The name of the job's task. Empty if the job is unnamed or the stored result lacks
-    /// it.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) name: String,
-    /// The beginning of the payload. Only the result of a named job has it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) args: Option<arguments::KeptArguments>,
-    #[serde(default, skip_serializing_if = "Metadata::is_empty")]
-    pub(crate) metadata: Metadata,
-    /// The jobs that this one depended on, as ranges of consecutive IDs.
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) inputs: Vec<[CompactId; 2]>,
-}
-
-/// The header of a dead letter. The job's payload follows it, so that the job can be replayed.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct DeadHead {
-    pub(crate) attempt: u32,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) worker: String,
-    pub(crate) reason: String,
-    /// The stack trace of the handler's most recent exception.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) trace: String,
-    /// The type of the exception, if the writer knew it. [`DeadHead::error_type()`] reads it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) error_type: Option<String>,
-    #[serde(default)]
-    pub(crate) cause: Cause,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub(crate) id: String,
-    /// Identifies the writer of this dead letter. The value is either the czxid of an assignment or
-    /// the ID of a cancellation. After a lost reply, a client uses the value to recognize its own
-    /// dead letter.
-    #[serde(rename = "by", default, skip_serializing_if = "String::is_empty")]
-    pub(crate) writer_id: String,
-    #[serde(rename = "ended", default, skip_serializing_if = "is_default")]
-    pub(crate) ended_ms: i64,
-    /// The original job header, which a replay needs. Absent if the job record was invalid.
-    #[serde(rename = "task", default, skip_serializing_if = "Option::is_none")]
-    pub(crate) job: Option<Box<JobHead>>,
-    /// The input whose failure caused this one. Retrying that input revives this job.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) failed_input: Option<CompactId>,
-    /// The lowest and the highest of the jobs that have failed because of this one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(crate) dependents: Option<[CompactId; 2]>,
-    /// For a cancelled job, whether its worker has written this record after the handler's end.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) stopped: bool,
-    /// Whether a submit has found the job's key expired. Once the key no longer names the job,
-    /// a later one has taken over its work, so it must not run again.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) superseded: bool,
-    #[serde(flatten)]
-    pub(crate) unknown: UnknownFields,
-}
-
 /// The header of a progress report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProgressHead {
@@ -587,127 +500,6 @@ pub(crate) struct KeyHead {
 pub(crate) struct IdHead {
     #[serde(default)]
     pub(crate) id: String,
-}
-
-/// The header of a worker's registration at `workers/<id>`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct WorkerHead {
-    /// The maximum number of jobs that the master may assign at once. A worker that claims its own
-    /// jobs sets this to 0.
-    pub(crate) capacity: u32,
-    /// The number of offers that the master may make in addition to `capacity`. It has no effect if
-    /// `capacity` is 0.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) prefetch: u32,
-    #[serde(default)]
-    pub(crate) abilities: Vec<String>,
-    /// Read by 0.1.10, whose masters otherwise count an offer as an attempt.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) records_starts: bool,
-    /// Read by 0.1.10, whose masters otherwise make no ordinary assignment.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) runs_ordinary: bool,
-    /// Whether the worker accepts assignments of different jobs with the same fencing token. The
-    /// multi that creates them must do so in the order of their IDs. See [`starts`].
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) shares_tokens: bool,
-    /// Whether the worker ends an assignment that has a [`Mark`]. If it also `isolates`, it alone
-    /// enforces the time limits of its jobs.
-    #[serde(rename = "marks", default, skip_serializing_if = "is_default")]
-    pub(crate) handles_marks: bool,
-    /// Read by 0.1.10, whose masters otherwise assign no job that has links.
-    #[serde(rename = "links", default, skip_serializing_if = "is_default")]
-    pub(crate) runs_links: bool,
-    /// Read by 0.1.10, whose masters need 2 for outcomes, `on_failure_options` and `submit_once`.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) links_version: u32,
-    /// Whether the worker runs each suspect in a process of its own. The master then does not keep
-    /// suspects apart from the worker's other jobs.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) isolates: bool,
-    /// The room for jobs that need a process of their own, if the worker's other jobs share one.
-    #[serde(rename = "exclusive", default, skip_serializing_if = "Option::is_none")]
-    pub(crate) exclusive_slots: Option<ExclusiveSlots>,
-    /// Whether a worker that claims its own jobs fails most of its attempts. Other workers then do
-    /// not leave their jobs to it.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) failing: bool,
-    /// The limit keys of each handler that is still running although its job has been revoked.
-    #[serde(rename = "lingering", default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) lingering_keys: Vec<String>,
-    /// The job of each such handler, whether or not it has a limit.
-    #[serde(rename = "lingering_tasks", default, skip_serializing_if = "Vec::is_empty")]
-    pub(crate) lingering_jobs: Vec<CompactId>,
-}
-
-impl WorkerHead {
-    /// Returns the registration of a worker that claims its own jobs.
-    pub(crate) fn for_claims(abilities: Vec<String>) -> WorkerHead {
-        WorkerHead { abilities, runs_links: true, links_version: 2, ..WorkerHead::default() }
-    }
-
-    /// Returns the registration of a worker that receives up to `capacity` jobs from the master.
-    pub(crate) fn for_assignments(capacity: u32, abilities: Vec<String>) -> WorkerHead {
-        WorkerHead {
-            capacity,
-            records_starts: true,
-            runs_ordinary: true,
-            shares_tokens: true,
-            ..WorkerHead::for_claims(abilities)
-        }
-    }
-}
-
-/// The part of a worker's capacity that jobs with a process of their own may use.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct ExclusiveSlots {
-    /// The maximum number of such jobs that the master may assign at once.
-    pub(crate) capacity: u32,
-    /// The names of the tasks whose jobs never share a process.
-    #[serde(rename = "functions", default, skip_serializing_if = "BTreeSet::is_empty")]
-    pub(crate) tasks: BTreeSet<String>,
-}
-
-/// Decodes a worker's registration. Returns `None` if the data is not a valid record.
-pub(crate) fn worker_head(data: &Bytes) -> Option<WorkerHead> {
-    decode::<WorkerHead>(data).ok().map(|(head, _)| head)
-}
-
-/// Truncates `reason` to at most `MAX_REASON` bytes of JSON, at a character boundary.
-pub(crate) fn truncate_reason(reason: &str) -> &str {
-    &reason[..json_prefix_len(reason.chars(), MAX_REASON)]
-}
-
-/// Shortens `trace` to at most `MAX_TRACE` bytes by removing its middle. Both ends are kept,
-/// because some languages print the origin of an exception first and others print it last.
-pub(crate) fn truncate_trace(trace: &str) -> String {
-    if json_prefix_len(trace.chars(), MAX_TRACE) == trace.len() {
-        return trace.to_owned();
-    }
-    let half = (MAX_TRACE - 2 * TRUNCATION_MARKER.len()) / 2;
-    let begin = json_prefix_len(trace.chars(), half);
-    [&trace[..begin], TRUNCATION_MARKER, json_suffix(trace, half)].concat()
-}
-
-/// Returns the longest end of `text` that fits into `room` bytes once it is escaped for JSON.
-pub fn json_suffix(text: &str, room: usize) -> &str {
-    &text[text.len() - json_prefix_len(text.chars().rev(), room)..]
-}
-
-/// Returns how much of `chars` fits into `room` bytes once it is escaped for JSON. The result is
-/// the length of that prefix in UTF-8 bytes, before escaping.
-fn json_prefix_len(chars: impl Iterator<Item = char>, mut room: usize) -> usize {
-    let fits = |c: &char| {
-        let length = match c {
-            '"' | '\\' | '\n' | '\r' | '\t' => 2,
-            c if c.is_ascii_control() => 6,
-            c => c.len_utf8(),
-        };
-        let fits = length <= room;
-        room = if fits { room - length } else { 0 };
-        fits
-    };
-    chars.take_while(fits).map(char::len_utf8).sum()
 }
 
 #[cfg(test)]
@@ -790,29 +582,6 @@ mod tests {
         assert!(validate_id("w 1").is_ok());
         for name in ["", "a/b", ".", "..", "a\0"] {
             assert!(validate_id(name).is_err(), "{name}");
-        }
-    }
-
-    #[test]
-    fn reason_is_truncated_at_a_char_boundary() {
-        let long = "é".repeat(MAX_REASON);
-        assert_eq!(truncate_reason(&long).len(), MAX_REASON);
-        assert_eq!(truncate_reason("short"), "short");
-    }
-
-    #[test]
-    fn truncated_trace_keeps_both_ends_and_fits_the_limit() {
-        assert_eq!(truncate_trace("Traceback\n  a"), "Traceback\n  a");
-        for filling in ["\u{1}", "\n", "é", "x"] {
-            let cut = truncate_trace(&format!("first{}last", filling.repeat(MAX_TRACE)));
-            assert!(
-                cut.starts_with("first")
-                    && cut.contains(TRUNCATION_MARKER)
-                    && cut.ends_with("last")
-            );
-            let dead = |trace| encode(&DeadHead { trace, ..DeadHead::default() }, b"").len();
-            let length = dead(cut) - dead("x".to_owned()) + 1;
-            assert!((MAX_TRACE - 40..=MAX_TRACE).contains(&length), "{length} of {filling:?}");
         }
     }
 }

@@ -6,7 +6,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Cause, DeadHead, History, LastFailure, json_prefix_len};
+use super::truncation::json_prefix_len;
+use super::{Cause, DeadHead, History, LastFailure};
 
 /// The maximum length of a stored type, in bytes. Longer names are truncated.
 const MAX_ERROR_TYPE: usize = 255;

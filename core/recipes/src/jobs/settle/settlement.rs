@@ -8,44 +8,39 @@
 //! mark when it reads the znodes, and writes the cancellation's outcome instead.
 
 mod commit;
+mod destination;
+mod ending;
 mod repetition;
 mod reports;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
-use pinfold_client::{Client, Error, ErrorKind, MultiOp, Outcome, Stat};
+use pinfold_client::{Client, Error, MultiOp, Outcome, Stat};
 use tokio::sync::Mutex;
 
 pub(crate) use self::commit::{commit_settlement, expire_waiting_job, is_conflict_at};
 use self::commit::{find_dead_letter, log_dead_letter};
+pub use self::ending::Failure;
+pub(crate) use self::ending::{AttemptFailure, Misfit, Settlement};
 use self::reports::Reports;
 use crate::base::bulk;
 use crate::base::bulk::Batcher;
 use crate::base::failpoint::{Failpoint, is_planted};
-use crate::base::payload::{decode, encode};
+use crate::base::payload::decode;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, claim_lost, classify, wait_for_connection};
 use crate::base::znode::none_if_missing;
 use crate::jobs::layout::{Creator, Layout};
-use crate::jobs::model::isolation::{apart_ms, can_hide_crash};
 use crate::jobs::model::return_reason::ReturnReason;
 use crate::jobs::read::clock::now;
 use crate::jobs::read::locate::locate;
-use crate::jobs::record::arguments::KeptArguments;
-use crate::jobs::record::compact::CompactId;
-use crate::jobs::record::error_type::truncate_error_type;
-use crate::jobs::record::{
-    Cause, DEFAULT_MAX_ATTEMPTS, DeadHead, History, JobHead, JobId, LastFailure, ResultHead,
-    Scheduling, truncate_reason, truncate_trace,
-};
+use crate::jobs::record::{Cause, DeadHead, JobHead, JobId, ResultHead};
 use crate::jobs::settle::job_log;
 use crate::jobs::settle::marked::MarkedJob;
-use crate::jobs::settle::new_dead_letter::{NewDeadLetter, delete_progress};
 use crate::jobs::submit::inputs::keep_ids;
 
 /// The log target for failed attempts. Bindings that log handler exceptions themselves use it to
@@ -55,13 +50,6 @@ pub const FAILED_ATTEMPT: &str = "pinfold_recipes::failed_attempt";
 /// The maximum number of retries after a conflict. A conflict is a rejected request that may
 /// succeed after we read the znodes again.
 const MAX_CONFLICT_RETRIES: u32 = 8;
-
-/// The maximum number of workers that a job remembers in order to avoid them.
-const MAX_FAILED_ON: usize = 4;
-
-/// The delay of a job that returns to a worker that has declined it before. That happens while the
-/// other workers are paused.
-const REPEAT_DELAY_MS: u64 = 1_000;
 
 /// A version that no assignment reaches. It stands for the version of one that has a mark.
 const MARKED_VERSION: i32 = i32::MAX;
@@ -107,140 +95,6 @@ struct ClaimState {
     reply_lost: bool,
     /// Whether a settlement has been rejected, so that the next one must first make room.
     deletes_first: bool,
-}
-
-/// The way in which an attempt ends.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Settlement {
-    Done(Bytes),
-    /// The handler has returned the output of this other job, or that job has replaced this one.
-    /// The job returns to the queue, where it waits for that job's outcome.
-    Forwarded(CompactId),
-    Failed(AttemptFailure),
-    /// The job returns to the queue unchanged, and the attempt is not counted.
-    Returned,
-    /// The worker declines the job. The job returns to the queue, and the attempt is not counted.
-    /// We store the worker's ID in the job record, so that the master does not immediately choose
-    /// the same worker again.
-    Declined,
-    /// The payload does not fit the worker's task. The job returns to the queue for the other
-    /// workers, and the attempt is not counted.
-    Unfit(Box<Misfit>),
-}
-
-/// The changes to a job that returns to the queue because it does not fit a worker's task.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Misfit {
-    pub(crate) declined_by: BTreeMap<String, i64>,
-    /// The payload that replaces the job's own.
-    pub(crate) payload: Option<Bytes>,
-    pub(crate) is_delayed: bool,
-}
-
-impl Misfit {
-    /// Returns the operations that put `job`, whose header is `next`, back into the queue.
-    fn ops(
-        &self,
-        creator: &Creator,
-        job: &HeldJob,
-        mut next: JobHead,
-        now_ms: i64,
-    ) -> Vec<MultiOp> {
-        next.scheduling.last_worker = job.worker.clone();
-        next.scheduling.unstarted = true;
-        next.history.declined_by.clone_from(&self.declined_by);
-        if self.is_delayed {
-            next.scheduling.delay_ms = REPEAT_DELAY_MS;
-            next.scheduling.not_before_ms = now_ms.saturating_add_unsigned(REPEAT_DELAY_MS);
-        }
-        if self.payload.is_some() {
-            next.options.links = next.options.links.without_placeholders();
-        }
-        let payload = self.payload.as_ref().unwrap_or(&job.payload);
-        creator.job_ops(job.layout.job(&job.job), &next, payload)
-    }
-}
-
-/// The reason why an attempt failed. Converting a string produces a retryable failure.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Failure {
-    /// A human-readable description, which is truncated to 4,096 bytes when it is stored.
-    pub reason: String,
-    /// Whether the job may be retried. If this is `false`, the job becomes a dead letter
-    /// immediately.
-    pub retryable: bool,
-}
-
-impl Failure {
-    /// Creates a failure that is not retried.
-    pub fn fatal(reason: impl Into<String>) -> Failure {
-        Failure { retryable: false, ..Failure::from(reason) }
-    }
-
-    /// Converts the error for a rejected result into a failure. If the result was too large, the
-    /// failure is not retryable, because another attempt would exceed the limit again.
-    pub(crate) fn from_rejection(rejection: &Error) -> Failure {
-        let retryable = rejection.kind() != ErrorKind::InvalidArgument;
-        Failure { retryable, ..Failure::from(rejection.to_string()) }
-    }
-
-    /// Converts the failure into a settlement. `trace` is the stack trace for the log and the dead
-    /// letter, and may be empty.
-    pub(crate) fn into_settlement(self, trace: String) -> Settlement {
-        Settlement::Failed(AttemptFailure { trace, ..self.into() })
-    }
-
-    /// Converts a failure that the queue itself has found, without an exception, into a settlement.
-    pub(crate) fn without_exception(self) -> Settlement {
-        Settlement::Failed(AttemptFailure { error_type: Some(String::new()), ..self.into() })
-    }
-}
-
-impl<T: Into<String>> From<T> for Failure {
-    fn from(reason: T) -> Failure {
-        Failure { reason: reason.into(), retryable: true }
-    }
-}
-
-/// The reason why an attempt failed, and whether the job may be retried.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct AttemptFailure {
-    pub(crate) cause: Cause,
-    pub(crate) reason: String,
-    /// The stack trace of the handler's exception. Empty if there is none.
-    pub(crate) trace: String,
-    /// The name of the exception's class. Empty if there was no exception, and `None` if unknown.
-    pub(crate) error_type: Option<String>,
-    pub(crate) retryable: bool,
-    /// The attempt limit for jobs that do not set their own.
-    pub(crate) max_attempts: u32,
-    /// The delay before the next attempt in milliseconds, if the handler has chosen one.
-    pub(crate) delay_ms: Option<u64>,
-    /// Whether a supervisor has stopped the handler, which shows that its worker has not crashed.
-    pub(crate) is_supervised: bool,
-}
-
-impl AttemptFailure {
-    /// Creates a retryable failure without a stack trace.
-    pub(crate) fn new(cause: Cause, reason: String, max_attempts: u32) -> AttemptFailure {
-        AttemptFailure {
-            cause,
-            reason,
-            trace: String::new(),
-            error_type: None,
-            retryable: true,
-            max_attempts,
-            delay_ms: None,
-            is_supervised: false,
-        }
-    }
-}
-
-impl From<Failure> for AttemptFailure {
-    fn from(Failure { reason, retryable }: Failure) -> AttemptFailure {
-        let failure = AttemptFailure::new(Cause::Failed, reason, DEFAULT_MAX_ATTEMPTS);
-        AttemptFailure { retryable, ..failure }
-    }
 }
 
 /// The state of an assignment, as read from the server after a failed settlement.
@@ -315,177 +169,6 @@ impl HeldJob {
             ops.sort_by_key(|op| !matches!(op, MultiOp::Delete { .. }));
         }
         ops
-    }
-
-    /// Returns the operations that create the job's next znode. `progress` is whether the job has
-    /// a progress znode.
-    pub(crate) fn destination_ops(
-        &self,
-        creator: &Creator,
-        settlement: &Settlement,
-        progress: bool,
-        now_ms: i64,
-    ) -> Vec<MultiOp> {
-        // A job whose handler has not been called keeps its kind.
-        let stays_ordinary = matches!(settlement, Settlement::Returned | Settlement::Declined)
-            && self.head.is_unstarted_ordinary();
-        let head = || {
-            let mut head = self.head.clone();
-            head.scheduling.has_progress = progress;
-            head.scheduling.offer = false;
-            head.scheduling.ordinary = stays_ordinary;
-            head
-        };
-
-        match settlement {
-            Settlement::Done(result) => {
-                let head = self.result_head(result, now_ms);
-                let mut ops = result_ops(creator, &self.layout, &self.job, &head, result);
-                if progress {
-                    ops.push(delete_progress(&self.layout, &self.job));
-                }
-                ops
-            }
-            Settlement::Forwarded(other) => {
-                let mut next = head();
-                let forward = Some((*other, self.worker.clone()));
-                next.options.links = next.options.links.with_forward(forward);
-                creator.job_ops(self.layout.job(&self.job), &next, &self.payload)
-            }
-            Settlement::Returned => {
-                creator.job_ops(self.layout.job(&self.job), &head(), &self.payload)
-            }
-            Settlement::Declined => {
-                let mut next = head();
-                next.scheduling.last_worker.clone_from(&self.worker);
-                creator.job_ops(self.layout.job(&self.job), &next, &self.payload)
-            }
-            Settlement::Unfit(misfit) => misfit.ops(creator, self, head(), now_ms),
-            Settlement::Failed(failure) => {
-                self.retry_or_dead_letter_ops(creator, failure, &head(), now_ms)
-            }
-        }
-    }
-
-    fn result_head(&self, result: &[u8], now_ms: i64) -> ResultHead {
-        let head = &self.head;
-        let name = self.head.options.needs.task();
-        ResultHead {
-            attempt: head.attempt,
-            worker: self.worker.clone(),
-            id: head.id.clone(),
-            token: self.czxid,
-            key: head.options.key.clone(),
-            submitted_ms: head.history.submitted_ms,
-            due_ms: head.history.due_ms,
-            started_ms: head.history.started_ms,
-            ended_ms: now_ms,
-            keep_result_ms: head.options.keep_result_ms,
-            name: name.to_owned(),
-            args: if name.is_empty() { None } else { KeptArguments::of(&self.payload) },
-            metadata: head.options.metadata.clone(),
-            inputs: head.options.links.to_ranges(result.len()),
-        }
-    }
-
-    /// Returns the operations that requeue a failed job, or that create its dead letter if it
-    /// cannot be retried.
-    fn retry_or_dead_letter_ops(
-        &self,
-        creator: &Creator,
-        failure: &AttemptFailure,
-        head: &JobHead,
-        now_ms: i64,
-    ) -> Vec<MultiOp> {
-        let max = head.options.max_attempts.unwrap_or(failure.max_attempts).max(1);
-        let reason = truncate_reason(&failure.reason);
-        let error_type = failure.error_type.as_deref().map(truncate_error_type);
-        let trace = match &head.history.last_failure {
-            Some(last) if failure.trace.is_empty() => last.trace.clone(),
-            _ => truncate_trace(&failure.trace),
-        };
-
-        if failure.retryable && head.attempt < max {
-            let last = LastFailure { cause: failure.cause, reason: reason.to_owned(), trace };
-            let history =
-                History { failed_on: self.workers_to_avoid(failure, head), ..head.history.clone() };
-            let next = JobHead {
-                attempt: head.attempt + 1,
-                scheduling: self.retry_scheduling(failure, head, max, now_ms),
-                history: history.with_failure(last, error_type.map(str::to_owned)),
-                ..head.clone()
-            };
-            return creator.job_ops(self.layout.job(&self.job), &next, &self.payload);
-        }
-
-        let letter = NewDeadLetter {
-            job: &self.job,
-            head,
-            payload: &self.payload,
-            worker: &self.worker,
-            cause: failure.cause,
-            reason,
-            trace: &trace,
-            error_type,
-            by: self.czxid.to_string(),
-            now_ms,
-        };
-        letter.ops(creator, &self.layout)
-    }
-
-    /// Returns the workers that the attempt after `failure` should avoid, with the latest one last.
-    fn workers_to_avoid(&self, failure: &AttemptFailure, head: &JobHead) -> Vec<String> {
-        let mut failed_on = head.history.failed_on.clone();
-        // A worker that has vanished is avoided too, because it can return under the same ID.
-        if failure.delay_ms.is_none() {
-            failed_on.retain(|worker| *worker != self.worker);
-            failed_on.push(self.worker.clone());
-            failed_on.drain(..failed_on.len().saturating_sub(MAX_FAILED_ON));
-        }
-        failed_on
-    }
-
-    /// Decides when the attempt after `failure` may start, and whether it is isolated.
-    fn retry_scheduling(
-        &self,
-        failure: &AttemptFailure,
-        head: &JobHead,
-        max_attempts: u32,
-        now_ms: i64,
-    ) -> Scheduling {
-        // A suspect stays one. A broken worker can fail the job before it gets as far as the
-        // crash, so a failure does not show that the job is harmless.
-        let mut next = Scheduling {
-            not_before_ms: 0,
-            delay_ms: 0,
-            last_worker: String::new(),
-            ..head.scheduling
-        };
-        if let Some(delay_ms) = failure.delay_ms {
-            // A handler that asks for a retry works as intended, so its worker is not blamed.
-            next.delay_ms = delay_ms;
-        } else if failure.cause == Cause::Vanished {
-            // Skip the backoff, because the session timeout has already delayed the job.
-            next.keep_apart_ms = apart_ms(head.history.started_ms, now_ms);
-        } else {
-            let seed = (self.job.as_str(), self.czxid);
-            next.delay_ms = head.retry_delay_ms(seed);
-            next.last_worker.clone_from(&self.worker);
-
-            // Most missed deadlines are not crashes, and isolating every retry would slow the queue
-            // down. Isolating the last attempt is enough to save a healthy job.
-            let is_last_retry = head.attempt + 1 == max_attempts;
-            let may_be_crash = can_hide_crash(head.options.timeouts) && !failure.is_supervised;
-            if failure.cause == Cause::Deadline && is_last_retry && may_be_crash {
-                next.keep_apart_ms =
-                    next.keep_apart_ms.max(apart_ms(head.history.started_ms, now_ms));
-            }
-        }
-
-        if next.delay_ms > 0 {
-            next.not_before_ms = now_ms.saturating_add_unsigned(next.delay_ms);
-        }
-        next
     }
 
     /// Settles the assignment, retrying after a disconnect.
@@ -812,22 +495,4 @@ impl HeldJob {
             _ => Ok(()),
         }
     }
-}
-
-/// Returns the operations that create a job's result, and flag it if it has its own retention.
-/// `master::expiry` explains the flag.
-fn result_ops(
-    creator: &Creator,
-    layout: &Layout,
-    job: &JobId,
-    head: &ResultHead,
-    result: &[u8],
-) -> Vec<MultiOp> {
-    let record = encode(head, result);
-    let is_flagged = head.keep_result_ms > 0;
-    let mut ops = creator.versioned_ops(layout.result(job), record, is_flagged.into());
-    if is_flagged {
-        ops.push(MultiOp::set(layout.results(), "", -1));
-    }
-    ops
 }

@@ -1,0 +1,94 @@
+//! The record with which a worker registers.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::is_default;
+use crate::base::payload::decode;
+use crate::jobs::record::compact::CompactId;
+
+/// The header of a worker's registration at `workers/<id>`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct WorkerHead {
+    /// The maximum number of jobs that the master may assign at once. A worker that claims its own
+    /// jobs sets this to 0.
+    pub(crate) capacity: u32,
+    /// The number of offers that the master may make in addition to `capacity`. It has no effect if
+    /// `capacity` is 0.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) prefetch: u32,
+    #[serde(default)]
+    pub(crate) abilities: Vec<String>,
+    /// Read by 0.1.10, whose masters otherwise count an offer as an attempt.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) records_starts: bool,
+    /// Read by 0.1.10, whose masters otherwise make no ordinary assignment.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) runs_ordinary: bool,
+    /// Whether the worker accepts assignments of different jobs with the same fencing token. The
+    /// multi that creates them must do so in the order of their IDs. See [`starts`].
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) shares_tokens: bool,
+    /// Whether the worker ends an assignment that has a [`Mark`]. If it also `isolates`, it alone
+    /// enforces the time limits of its jobs.
+    #[serde(rename = "marks", default, skip_serializing_if = "is_default")]
+    pub(crate) handles_marks: bool,
+    /// Read by 0.1.10, whose masters otherwise assign no job that has links.
+    #[serde(rename = "links", default, skip_serializing_if = "is_default")]
+    pub(crate) runs_links: bool,
+    /// Read by 0.1.10, whose masters need 2 for outcomes, `on_failure_options` and `submit_once`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) links_version: u32,
+    /// Whether the worker runs each suspect in a process of its own. The master then does not keep
+    /// suspects apart from the worker's other jobs.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) isolates: bool,
+    /// The room for jobs that need a process of their own, if the worker's other jobs share one.
+    #[serde(rename = "exclusive", default, skip_serializing_if = "Option::is_none")]
+    pub(crate) exclusive_slots: Option<ExclusiveSlots>,
+    /// Whether a worker that claims its own jobs fails most of its attempts. Other workers then do
+    /// not leave their jobs to it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) failing: bool,
+    /// The limit keys of each handler that is still running although its job has been revoked.
+    #[serde(rename = "lingering", default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) lingering_keys: Vec<String>,
+    /// The job of each such handler, whether or not it has a limit.
+    #[serde(rename = "lingering_tasks", default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) lingering_jobs: Vec<CompactId>,
+}
+
+impl WorkerHead {
+    /// Returns the registration of a worker that claims its own jobs.
+    pub(crate) fn for_claims(abilities: Vec<String>) -> WorkerHead {
+        WorkerHead { abilities, runs_links: true, links_version: 2, ..WorkerHead::default() }
+    }
+
+    /// Returns the registration of a worker that receives up to `capacity` jobs from the master.
+    pub(crate) fn for_assignments(capacity: u32, abilities: Vec<String>) -> WorkerHead {
+        WorkerHead {
+            capacity,
+            records_starts: true,
+            runs_ordinary: true,
+            shares_tokens: true,
+            ..WorkerHead::for_claims(abilities)
+        }
+    }
+}
+
+/// The part of a worker's capacity that jobs with a process of their own may use.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ExclusiveSlots {
+    /// The maximum number of such jobs that the master may assign at once.
+    pub(crate) capacity: u32,
+    /// The names of the tasks whose jobs never share a process.
+    #[serde(rename = "functions", default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) tasks: BTreeSet<String>,
+}
+
+/// Decodes a worker's registration. Returns `None` if the data is not a valid record.
+pub(crate) fn worker_head(data: &Bytes) -> Option<WorkerHead> {
+    decode::<WorkerHead>(data).ok().map(|(head, _)| head)
+}
