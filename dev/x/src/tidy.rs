@@ -7,6 +7,7 @@ mod layers;
 mod lock_files;
 mod shell_blocks;
 mod sources;
+mod syntax;
 
 use anyhow::{Context, Result};
 

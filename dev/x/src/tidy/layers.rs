@@ -2,12 +2,17 @@
 //!
 //! Unit tests are exempt, just as dev-dependencies are exempt from the rules between crates.
 
+mod paths;
+
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::iter::successors;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use fs_err as fs;
+use paths::{Paths, Reference};
 
+use super::syntax;
 use crate::build::workspace;
 
 /// Each layered directory, with its modules from lowest to highest. A module may import only from
@@ -45,49 +50,62 @@ const LAYERS: &[(&str, &[&str])] = &[
 ];
 
 pub(super) fn violations() -> Result<Vec<String>> {
-    let (root, files) = (workspace::root(), workspace::files()?);
+    check(&workspace::root(), LAYERS)
+}
+
+/// Checks the layered `directories`, which are relative to `root`.
+fn check(root: &Path, directories: &[(&str, &[&str])]) -> Result<Vec<String>> {
+    let mut crates = BTreeMap::new();
     let mut violations = Vec::new();
-    for (directory, layers) in LAYERS {
+    for (directory, layers) in directories {
+        let sources = Path::new(directory).ancestors().find(|path| path.ends_with("src"));
+        let sources = sources.with_context(|| format!("{directory} is not in a crate"))?;
+        if !crates.contains_key(sources) {
+            crates.insert(sources, read_crate(root, sources)?);
+        }
+        let modules = &crates[sources];
+
+        let parent = Path::new(directory).strip_prefix(sources)?.iter();
+        let parent: Vec<_> = parent.map(|name| name.to_string_lossy().into_owned()).collect();
         for layer in *layers {
-            if !root.join(directory).join(layer).with_extension("rs").is_file() {
+            if !modules.contains_key(&[&parent[..], &[(*layer).to_owned()]].concat()) {
                 violations.push(format!("{}: {directory} has no module {layer}", file!()));
             }
         }
-        let sources = Path::new(directory).ancestors().find(|path| path.ends_with("src"));
-        let sources = sources.with_context(|| format!("{directory} is not in a crate"))?;
-        let parent = module(Path::new(directory).strip_prefix(sources)?);
-        let exports = exports(&fs::read_to_string(root.join(sources).join("lib.rs"))?);
-        let rule = Rule { parent: &parent, layers, exports: &exports };
-        for file in files.iter().filter(|file| file.extension().is_some_and(|end| end == "rs")) {
-            let Ok(relative) = file.strip_prefix(sources) else { continue };
-            let text = fs::read_to_string(root.join(file))?;
-            for (line, message) in rule.upward_imports(&text, &module(relative)) {
-                violations.push(format!("{}:{line}: {message}", file.display()));
-            }
+
+        let rule = Rule { parent: &parent, layers, exports: &modules[&Vec::new()].paths.exports };
+        for Module { file, paths } in modules.values() {
+            let found = paths.references.iter().filter_map(|reference| rule.violation(reference));
+            violations.extend(found.map(|message| format!("{}:{message}", file.display())));
         }
     }
+    // A single `use` may import several items from the same module.
+    violations.dedup();
     Ok(violations)
 }
 
-/// Returns the module path of a source file. For example, `lock/hold.rs` is `lock::hold`.
-fn module(relative: &Path) -> Vec<String> {
-    let names = relative.with_extension("");
-    let names = names.iter().map(|name| name.to_string_lossy().into_owned());
-    names.filter(|name| !["lib", "mod"].contains(&name.as_str())).collect()
+/// A module that has its own source file.
+struct Module {
+    file: PathBuf,
+    paths: Paths,
 }
 
-/// Maps each name that `lib.rs` re-exports to its full path.
-fn exports(text: &str) -> BTreeMap<String, Vec<String>> {
-    let tokens = tokens(text);
-    let mut paths = Vec::new();
-    for (at, _) in tokens.iter().enumerate().filter(|(_, (_, token))| *token == "use") {
-        expand(&tokens, at + 1, &[], &mut paths);
+/// Reads the library in the directory `sources` by following its `mod` declarations. Returns the
+/// modules by their paths, of which the root's is empty.
+fn read_crate(root: &Path, sources: &Path) -> Result<BTreeMap<Vec<String>, Module>> {
+    let mut modules = BTreeMap::new();
+    let mut pending = vec![(Vec::new(), sources.join("lib.rs"))];
+    while let Some((module, file)) = pending.pop() {
+        let text = fs::read_to_string(root.join(&file))?;
+        let paths = paths::find(&syntax::parse(&file, &text)?, &module);
+        for child in &paths.modules {
+            let directory = sources.join(child.join("/"));
+            let nested = Some(directory.join("mod.rs")).filter(|file| root.join(file).is_file());
+            pending.push((child.clone(), nested.unwrap_or(directory.with_extension("rs"))));
+        }
+        modules.insert(module, Module { file, paths });
     }
-    let to_entry = |path: &Vec<&str>| match path[..] {
-        [_, .., name] => Some((name.to_owned(), path.iter().map(|it| (*it).to_owned()).collect())),
-        _ => None,
-    };
-    paths.iter().filter_map(to_entry).collect()
+    Ok(modules)
 }
 
 /// The order of the modules that are directly below `parent`.
@@ -104,129 +122,91 @@ impl Rule<'_> {
         self.layers.iter().position(|layer| layer == name)
     }
 
-    /// Finds the imports in `text` that come from a higher layer than `module`. Returns a line
-    /// number and a message for each of them.
-    fn upward_imports(&self, text: &str, module: &[String]) -> Vec<(usize, String)> {
-        let Some(own) = self.layer(module) else { return Vec::new() };
-        let upward = |(line, path): (usize, Vec<String>)| {
-            let export = path.first().and_then(|name| self.exports.get(name));
-            let layer = self.layer(&path).or_else(|| self.layer(export?))?;
-            let (own_name, name) = (self.layers[own], self.layers[layer]);
-            (layer > own).then(|| (line, format!("{own_name} must not import from {name}")))
-        };
-        let mut found: Vec<_> = imports(text, module).into_iter().filter_map(upward).collect();
-        // A single `use` may import several items from the same module.
-        found.dedup();
-        found
+    /// If `path` starts with a name that `lib.rs` re-exports, replaces that name with its origin.
+    fn follow_export(&self, path: &[String]) -> Option<Vec<String>> {
+        let (name, rest) = path.split_first()?;
+        Some([self.exports.get(name)?, rest].concat())
     }
-}
 
-/// Returns the paths that the source of `module` refers to, relative to the crate's root, each with
-/// its line number. Only paths that start with `crate::` or `super::` are considered.
-fn imports(text: &str, module: &[String]) -> Vec<(usize, Vec<String>)> {
-    let tokens = tokens(text.split("#[cfg(test)]\nmod ").next().unwrap_or_default());
-    let mut found = Vec::new();
-    for (at, (line, token)) in tokens.iter().enumerate() {
-        let continues = at > 0 && tokens[at - 1].1 == "::";
-        if continues || !["crate", "super"].contains(token) {
-            continue;
-        }
-        let mut paths = Vec::new();
-        expand(&tokens, at, &[], &mut paths);
-        for path in paths.into_iter().filter(|path| path.len() > 1) {
-            let (base, rest) = match path.iter().take_while(|name| **name == "super").count() {
-                0 => (&[][..], &path[1..]),
-                supers => (&module[..module.len().saturating_sub(supers)], &path[supers..]),
-            };
-            let rest = rest.iter().map(|name| (*name).to_owned());
-            found.push((*line, base.iter().cloned().chain(rest).collect()));
-        }
-    }
-    found
-}
+    /// Returns the line number and a message if `reference` leads to a higher layer.
+    fn violation(&self, reference: &Reference) -> Option<String> {
+        let from = self.layer(&reference.from)?;
+        // One export can lead to another. After `pub use lock::lock`, it even leads to itself.
+        let paths = successors(Some(reference.to.clone()), |path| self.follow_export(path));
+        let to = paths.take(self.exports.len() + 1).find_map(|path| self.layer(&path))?;
 
-/// Splits source text into identifiers, `::` and single characters, each with its line number.
-/// Comments are skipped.
-fn tokens(text: &str) -> Vec<(usize, &str)> {
-    let is_identifier = |character: char| character.is_alphanumeric() || character == '_';
-    let mut tokens = Vec::new();
-    for (index, line) in text.lines().enumerate() {
-        let mut rest = line.split("//").next().unwrap_or_default().trim_start();
-        while let Some(first) = rest.chars().next() {
-            let name = rest.find(|character| !is_identifier(character)).unwrap_or(rest.len());
-            let length = match name {
-                0 if rest.starts_with("::") => 2,
-                0 => first.len_utf8(),
-                name => name,
-            };
-            tokens.push((index + 1, &rest[..length]));
-            rest = rest[length..].trim_start();
-        }
+        let (line, lower, higher) = (reference.line, self.layers[from], self.layers[to]);
+        (to > from).then(|| format!("{line}: {lower} must not import from {higher}"))
     }
-    tokens
-}
-
-/// Expands the path that starts at token `at` and appends the results to `paths`. For example,
-/// `a::{b, c::d}` yields `a::b` and `a::c::d`. Returns the index of the token after the path.
-fn expand<'a>(
-    tokens: &[(usize, &'a str)],
-    mut at: usize,
-    prefix: &[&'a str],
-    paths: &mut Vec<Vec<&'a str>>,
-) -> usize {
-    let token = |at: usize| tokens.get(at).map_or("}", |(_, token)| *token);
-    let mut path = prefix.to_vec();
-    while token(at) != "{" {
-        path.push(token(at));
-        at += 1;
-        if token(at) != "::" {
-            paths.push(path);
-            return at;
-        }
-        at += 1;
-    }
-    at += 1;
-    while token(at) != "}" {
-        at = expand(tokens, at, &path, paths);
-        // Skip an `as` clause.
-        while !["}", ","].contains(&token(at)) {
-            at += 1;
-        }
-        at += usize::from(token(at) == ",");
-    }
-    at + 1
 }
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
+    use fs_err as fs;
 
-    use super::{Rule, exports, imports, module};
+    const CRATE: [(&str, &str); 8] = [
+        (
+            "lib.rs",
+            "mod base; mod jobs; pub use jobs::app; pub use app::Task as Function;
+             pub use jobs::record::{Cause, id::Id};",
+        ),
+        ("base.rs", ""),
+        ("jobs.rs", "mod app; mod model; mod record;"),
+        ("jobs/record.rs", ""),
+        ("jobs/model/mod.rs", "mod state; #[cfg(test)] mod tests;"),
+        ("jobs/model/state.rs", ""),
+        ("jobs/model/tests.rs", "use crate::jobs::app::Task;"),
+        ("jobs/app.rs", "use super::model::State;"),
+    ];
 
-    fn paths(text: &str) -> Vec<String> {
-        let own = module(Path::new("lock/hold.rs"));
-        imports(text, &own).into_iter().map(|(_, path)| path.join("::")).collect()
+    /// Checks a copy of [`CRATE`] in which `file` contains `text`.
+    fn check(file: &str, text: &str) -> anyhow::Result<Vec<String>> {
+        let root = tempfile::tempdir()?;
+        fs::create_dir_all(root.path().join("src/jobs/model"))?;
+        for (file, text) in CRATE.into_iter().chain([(file, text)]) {
+            fs::write(root.path().join("src").join(file), text)?;
+        }
+        let layers: [(_, &[_]); 2] =
+            [("src", &["base", "jobs"]), ("src/jobs", &["record", "model", "app"])];
+        super::check(root.path(), &layers)
     }
 
     #[test]
-    fn finds_grouped_inline_and_relative_imports() {
-        let text = "use crate::{\n    base::Session,\n    lock::{Hold, Lock},\n};";
-        assert_eq!(paths(text), ["base::Session", "lock::Hold", "lock::Lock"]);
-        assert_eq!(paths("let x = crate::data::read(); // crate::tasks::no"), ["data::read"]);
-        assert_eq!(paths("use super::super::Task;\nuse super::Lock;"), ["Task", "lock::Lock"]);
-        assert_eq!(paths("pub(crate) fn f() {}\n#[cfg(test)]\nmod t { use crate::x; }"), [""; 0]);
+    fn allows_imports_from_the_same_and_lower_layers() {
+        let text = "use crate::{Cause, Id, base::Session, jobs::record::Head}; use super::Model;";
+        assert_eq!(check("jobs/model/state.rs", text).unwrap(), [""; 0]);
     }
 
     #[test]
-    fn reports_imports_from_higher_layers() {
-        let exports = exports("pub use tasks::record::{Cause, id::Id};\npub use tasks::worker::A;");
-        let (parent, layers) = (["tasks".to_owned()], ["record", "model", "worker"]);
-        let rule = Rule { parent: &parent, layers: &layers, exports: &exports };
-        let found = |text| rule.upward_imports(text, &module(Path::new("tasks/model/state.rs")));
-        assert!(found("use crate::tasks::record::Head;\nuse crate::{Cause, Id};").is_empty());
-        let expected = [(2, "model must not import from worker".to_owned())];
-        assert_eq!(found("\nuse crate::tasks::worker::{A, B};"), expected);
-        assert_eq!(found("\nuse super::super::worker::A;"), expected);
-        assert_eq!(found("\nuse crate::A;"), expected, "re-exports must be resolved");
+    fn reports_imports_from_higher_layers_with_their_line() {
+        for text in [
+            "\nuse crate::jobs::app::{App, Task};",
+            "\nuse super::super::app::Task;",
+            "\nuse crate::app::Task;",
+            "\nuse crate::Function;",
+            "m! {\ncrate::app::Task }",
+            "#[serde(\nwith = \"crate::app::task\")] struct S;",
+        ] {
+            let expected = ["src/jobs/model/state.rs:2: model must not import from app"];
+            assert_eq!(check("jobs/model/state.rs", text).unwrap(), expected, "{text}");
+        }
+    }
+
+    #[test]
+    fn exported_module_belongs_to_the_layer_that_declares_it() {
+        let found = check("base.rs", "use crate::app::Task;").unwrap();
+        assert_eq!(found, ["src/base.rs:1: base must not import from jobs"]);
+    }
+
+    #[test]
+    fn reports_a_layer_that_is_not_declared() {
+        let found = check("jobs.rs", "mod app; mod model;").unwrap();
+        assert_eq!(found, [format!("{}: src/jobs has no module record", file!())]);
+    }
+
+    #[test]
+    fn syntax_error_names_its_file_and_line() {
+        let error = check("base.rs", "\nuse 1;").unwrap_err().to_string();
+        assert!(error.starts_with("src/base.rs:2: "), "{error}");
     }
 }
