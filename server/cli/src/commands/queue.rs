@@ -70,14 +70,14 @@ pub(crate) enum QueueCommand {
     /// Prints the ID of the job that has an idempotency key. Exits with status 1 if there is none.
     Find(Find),
     /// Waits for a job to finish and prints its result.
-    Show(TaskArgs),
+    Show(JobArgs),
     /// Prints a job's state and the outcome of its last attempt. Exits with status 1 if the job
     /// does not exist.
     ///
     /// For a dead letter, the command also prints the task, the arguments, the error's type and the
     /// stack trace to standard error. With --json, the object has `name`, `error_type` and `trace`
     /// instead.
-    Status(TaskArgs),
+    Status(JobArgs),
     /// Prints job counts, waiting times and processing times.
     Metrics(ReportArgs),
     /// Pauses job assignment for the whole queue, for one worker or for the jobs of a task,
@@ -242,12 +242,12 @@ pub(crate) struct ListArgs {
 
 /// Arguments of `queue show` and `queue status`.
 #[derive(Debug, Args)]
-pub(crate) struct TaskArgs {
+pub(crate) struct JobArgs {
     /// Names the queue's root znode.
     root: String,
     /// Selects the job by its ID.
     #[arg(value_name = "JOB")]
-    task: String,
+    job: String,
     /// Prints a JSON object. `show` encodes a result that is not valid UTF-8 in hexadecimal.
     #[arg(long)]
     json: bool,
@@ -322,13 +322,13 @@ async fn submit(arguments: &Submit) -> Result<u8, Failure> {
         if let Some(check) = check {
             check.reject_other_tasks(&jobs).await?;
         }
-        let task = jobs.remove(0);
+        let job = jobs.remove(0);
 
         if arguments.wait {
-            let (result, cause) = queue.result_with_cause(&task.id).await?;
+            let (result, cause) = queue.result_with_cause(&job.id).await?;
             return print_result(&result, cause, arguments.json);
         }
-        print(&submitted_line(&task, arguments.key.is_some(), arguments.json))?;
+        print(&submitted_line(&job, arguments.key.is_some(), arguments.json))?;
         Ok(0)
     })
     .await
@@ -380,11 +380,11 @@ fn submitted_line(
     }
 }
 
-fn id_line(task: &JobId, json: bool) -> String {
+fn id_line(job: &JobId, json: bool) -> String {
     if json {
-        format!("{}\n", serde_json::json!({ "task": task.as_str() }))
+        format!("{}\n", serde_json::json!({ "task": job.as_str() }))
     } else {
-        format!("{task}\n")
+        format!("{job}\n")
     }
 }
 
@@ -443,16 +443,16 @@ fn format_counts(counts: &QueueCounts, json: bool) -> String {
 }
 
 /// Parses a job ID from the command line.
-fn parse_task_id(task: &str) -> Result<JobId, Failure> {
-    JobId::parse(task).ok_or_else(|| {
-        Failure::System(format!("invalid job ID {task:?}: expected t- followed by a number"))
+fn parse_job_id(job: &str) -> Result<JobId, Failure> {
+    JobId::parse(job).ok_or_else(|| {
+        Failure::System(format!("invalid job ID {job:?}: expected t- followed by a number"))
     })
 }
 
-async fn show(arguments: &TaskArgs) -> Result<u8, Failure> {
-    let task = parse_task_id(&arguments.task)?;
+async fn show(arguments: &JobArgs) -> Result<u8, Failure> {
+    let job = parse_job_id(&arguments.job)?;
     with_queue(&arguments.session, &arguments.root, async |queue| {
-        let (result, cause) = queue.result_with_cause(&task).await?;
+        let (result, cause) = queue.result_with_cause(&job).await?;
         print_result(&result, cause, arguments.json)
     })
     .await
@@ -466,31 +466,29 @@ async fn find(Find { root, key, name, json, session }: &Find) -> Result<u8, Fail
         if found.is_none() {
             let holder = queue.holder_of(key).await?;
             found = holder
-                .filter(|(_, function)| name.is_none() || names.contains(function))
-                .map(|(task, _)| task);
+                .filter(|(_, task)| name.is_none() || names.contains(task))
+                .map(|(job, _)| job);
         }
-        let Some(task) = found else {
+        let Some(job) = found else {
             let hint = if name.is_none() { "; for the job of an App, pass --task" } else { "" };
             crate::print_error(format_args!("no job has the key {key:?}{hint}"));
             return Ok(1);
         };
-        print(&id_line(&task, *json))?;
+        print(&id_line(&job, *json))?;
         Ok(0)
     })
     .await
 }
 
-async fn status(arguments: &TaskArgs) -> Result<u8, Failure> {
-    let task = parse_task_id(&arguments.task)?;
+async fn status(arguments: &JobArgs) -> Result<u8, Failure> {
+    let job = parse_job_id(&arguments.job)?;
     with_queue(&arguments.session, &arguments.root, async |queue| {
-        let Some(found) = queue.status(&task).await? else {
-            crate::print_error(format_args!(
-                "job {task} does not exist, or its record was deleted"
-            ));
+        let Some(found) = queue.status(&job).await? else {
+            crate::print_error(format_args!("job {job} does not exist, or its record was deleted"));
             return Ok(1);
         };
         let letter = match found.state {
-            Place::Dead => queue.dead_letter(&task).await?,
+            Place::Dead => queue.dead_letter(&job).await?,
             _ => None,
         };
         print(&status_line(&found, letter.as_ref(), arguments.json))?;
@@ -503,13 +501,13 @@ async fn status(arguments: &TaskArgs) -> Result<u8, Failure> {
 }
 
 fn status_line(found: &JobStatus, letter: Option<&DeadLetter>, json: bool) -> String {
-    let JobStatus { job: task, state: place, attempt, worker, setback, waits_for } = found;
+    let JobStatus { job, state: place, attempt, worker, setback, waits_for } = found;
     let place = place.as_str();
     let cause = setback.as_ref().map(|(cause, _)| cause.as_str());
     let reason = setback.as_ref().map(|(_, reason)| reason);
     let line = if json {
         let mut object = serde_json::json!({
-            "task": task.as_str(),
+            "task": job.as_str(),
             "place": place,
             "attempt": attempt,
             "worker": worker,
@@ -523,7 +521,7 @@ fn status_line(found: &JobStatus, letter: Option<&DeadLetter>, json: bool) -> St
         object.to_string()
     } else {
         let setback = cause.zip(reason).map(|(cause, reason)| format!("{cause}: {reason}"));
-        let columns = [&format!("{task}  {place}  attempt {attempt}"), worker];
+        let columns = [&format!("{job}  {place}  attempt {attempt}"), worker];
         let columns = columns.into_iter().chain(&setback).chain([waits_for]);
         let columns = columns.filter(|column| !column.is_empty());
         columns.map(|column| escape::line(column)).collect::<Vec<_>>().join("  ")

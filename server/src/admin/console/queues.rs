@@ -23,11 +23,11 @@ use throughput::{Chart, ChartRange};
 use super::{Console, HttpError};
 use crate::admin::commands::Query;
 
-/// The maximum number of tasks in one response.
-const TASKS_PER_PAGE: usize = 50;
+/// The maximum number of jobs in one response.
+const JOBS_PER_PAGE: usize = 50;
 /// The maximum number of queues, workers or schedules in one response.
 const ROWS_PER_PAGE: usize = 100;
-/// The maximum number of znodes that one response reads to count the waiting tasks by state.
+/// The maximum number of znodes that one response reads to count the waiting jobs by state.
 const READS_PER_COUNT: usize = 10_000;
 
 /// A function that serves one endpoint for a caller with the given identities.
@@ -65,7 +65,7 @@ pub(super) fn queue(console: &Console, query: &Query, ids: &[Id]) -> Result<Valu
     })
 }
 
-/// Counts the unfinished tasks in each state, unless that would take too many reads.
+/// Counts the unfinished jobs in each state, unless that would take too many reads.
 fn count_states(queue: &Inspector<'_>, waiting: u32) -> Result<Option<Value>, Error> {
     let mut count = queue.start_count()?;
     let mut budget = READS_PER_COUNT;
@@ -82,10 +82,10 @@ fn count_states(queue: &Inspector<'_>, waiting: u32) -> Result<Option<Value>, Er
     })))
 }
 
-/// Returns the details of one task.
+/// Returns the details of one job.
 pub(super) fn task(console: &Console, query: &Query, ids: &[Id]) -> Result<Value, HttpError> {
-    let task = parse_task_id(required(query, "id")?)?;
-    inspect(console, query, ids, |queue| Ok(json!({ "task": queue.job(&task)? })))
+    let job = parse_job_id(required(query, "id")?)?;
+    inspect(console, query, ids, |queue| Ok(json!({ "task": queue.job(&job)? })))
 }
 
 /// Returns a page of a queue's workers.
@@ -144,7 +144,7 @@ fn chart_range(query: &Query) -> Result<ChartRange, HttpError> {
     }
 }
 
-fn parse_task_id(text: &str) -> Result<JobId, HttpError> {
+fn parse_job_id(text: &str) -> Result<JobId, HttpError> {
     JobId::parse(text)
         .ok_or_else(|| bad_request(format!("{text:?} is not a job ID such as t-0000000012")))
 }

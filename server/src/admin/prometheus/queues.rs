@@ -1,7 +1,7 @@
 //! The metrics of the task queues. They come from the tree, so they need no master or worker.
 //!
-//! Most of them are in the stats of a few parent znodes. Only the records of the unfinished tasks
-//! show their states. A scrape reads a fixed number of waiting tasks, and uses a count from the
+//! Most of them are in the stats of a few parent znodes. Only the records of the unfinished jobs
+//! show their states. A scrape reads a fixed number of waiting jobs, and uses a count from the
 //! background for a backlog that is longer. The server keeps no index, so writes cost nothing more.
 //! The schedules and the dead letters are only read in the background.
 

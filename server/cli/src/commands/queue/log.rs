@@ -24,8 +24,8 @@ pub(super) struct Log {
 }
 
 impl Log {
-    pub(super) fn new(task: &JobId) -> Log {
-        Log { prefix: format!("{task}: ").into_bytes(), last: Vec::new() }
+    pub(super) fn new(job: &JobId) -> Log {
+        Log { prefix: format!("{job}: ").into_bytes(), last: Vec::new() }
     }
 
     /// Copies `log` to pinfold's standard error until EOF, then returns the tail of the output.

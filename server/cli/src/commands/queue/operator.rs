@@ -11,7 +11,7 @@ use pinfold_recipes::{Cause, DeadLetter, JobId, Latency, QueueMetrics, TaskQueue
 
 use super::failure_details::{add_fields, task_name};
 use super::selection::{warn_of_unknown_names, with_aliases};
-use super::{QueueSession, format_counts, id_line, parse_task_id, print, with_queue};
+use super::{QueueSession, format_counts, id_line, parse_job_id, print, with_queue};
 use crate::commands::Failure;
 use crate::commands::duration::parse_duration;
 use crate::commands::text::stream_stdout;
@@ -93,7 +93,7 @@ pub(crate) struct Cancel {
     root: String,
     /// Selects the jobs by their IDs.
     #[arg(required = true, value_name = "JOBS")]
-    tasks: Vec<String>,
+    jobs: Vec<String>,
     /// Sets the reason that is recorded in the dead letter.
     #[arg(long, default_value = "cancelled from the command line")]
     reason: String,
@@ -118,14 +118,14 @@ pub(crate) struct Selection {
     root: String,
     /// Selects the jobs by their IDs.
     #[arg(required_unless_present_any = ["all_dead", "causes"], value_name = "JOBS")]
-    tasks: Vec<String>,
+    jobs: Vec<String>,
     /// Selects all dead letters that exist when the command starts.
-    #[arg(long, conflicts_with = "tasks")]
+    #[arg(long, conflicts_with = "jobs")]
     all_dead: bool,
     /// Selects the dead letters with one of these causes: failed, vanished, deadline, cancelled or
     /// unreadable. Separate several causes with commas.
     #[arg(long = "cause", value_name = "CAUSE", value_delimiter = ',', value_parser = parse_cause)]
-    #[arg(conflicts_with = "tasks")]
+    #[arg(conflicts_with = "jobs")]
     causes: Vec<Cause>,
     #[command(flatten)]
     session: QueueSession,
@@ -254,17 +254,17 @@ fn table(metrics: &QueueMetrics) -> String {
 }
 
 pub(crate) async fn cancel(arguments: &Cancel) -> Result<u8, Failure> {
-    let tasks = parse_task_ids(&arguments.tasks)?;
+    let jobs = parse_job_ids(&arguments.jobs)?;
     with_queue(&arguments.session, &arguments.root, async |queue| {
         let mut status = 0;
-        let progress = Progress::counting("cancelling jobs", Some(tasks.len()));
-        let cancels = stream::iter(&tasks).map(|task| queue.cancel(task, &arguments.reason));
-        let mut outcomes = cancels.buffered(MAX_CANCELS_IN_FLIGHT).zip(stream::iter(&tasks));
-        while let Some((is_cancelled, task)) = outcomes.next().await {
+        let progress = Progress::counting("cancelling jobs", Some(jobs.len()));
+        let cancels = stream::iter(&jobs).map(|job| queue.cancel(job, &arguments.reason));
+        let mut outcomes = cancels.buffered(MAX_CANCELS_IN_FLIGHT).zip(stream::iter(&jobs));
+        while let Some((is_cancelled, job)) = outcomes.next().await {
             progress.add(1);
             if !is_cancelled? {
                 crate::print_error(format_args!(
-                    "job {task} has already finished or does not exist"
+                    "job {job} has already finished or does not exist"
                 ));
                 status = 1;
             }
@@ -278,8 +278,8 @@ pub(crate) async fn cancel(arguments: &Cancel) -> Result<u8, Failure> {
 pub(crate) async fn dead(DeadArgs { causes, names, report }: &DeadArgs) -> Result<u8, Failure> {
     let work = async |queue: TaskQueue| {
         let names = if names.is_empty() { Vec::new() } else { with_aliases(&queue, names).await? };
-        for tasks in queue.dead_jobs(causes).await?.chunks(BATCH_SIZE) {
-            let mut letters = queue.dead_letters_of(tasks).await?;
+        for jobs in queue.dead_jobs(causes).await?.chunks(BATCH_SIZE) {
+            let mut letters = queue.dead_letters_of(jobs).await?;
             if !names.is_empty() {
                 letters.retain(|letter| names.iter().any(|name| name == task_name(letter)));
             }
@@ -294,15 +294,15 @@ pub(crate) async fn dead(DeadArgs { causes, names, report }: &DeadArgs) -> Resul
 }
 
 fn line(letter: &DeadLetter, json: bool) -> String {
-    let DeadLetter { job: task, attempt, worker, reason, ended_ms, payload, .. } = letter;
+    let DeadLetter { job, attempt, worker, reason, ended_ms, payload, .. } = letter;
     let cause = letter.cause.as_str();
     if !json {
         let worker = escape::line(if worker.is_empty() { "-" } else { worker });
-        return format!("{task}  {cause:<10}  attempt {attempt}  {worker}  {}\n", one_line(reason));
+        return format!("{job}  {cause:<10}  attempt {attempt}  {worker}  {}\n", one_line(reason));
     }
     let (name, payload) = encode_payload(payload);
     let mut line = serde_json::json!({
-        "task": task.as_str(),
+        "task": job.as_str(),
         "attempt": attempt,
         "worker": worker,
         "cause": cause,
@@ -330,17 +330,17 @@ fn encode_payload(payload: &Bytes) -> (&'static str, String) {
 pub(crate) async fn replay(arguments: &Replay) -> Result<u8, Failure> {
     let selection = &arguments.selection;
     with_queue(&selection.session, &selection.root, async |queue| {
-        let selected = selection.tasks(&queue).await?;
+        let selected = selection.jobs(&queue).await?;
         let progress = Progress::counting("replaying dead letters", Some(selected.len()));
-        for tasks in selected.chunks(BATCH_SIZE) {
+        for jobs in selected.chunks(BATCH_SIZE) {
             let mut lines = String::new();
             let mut first_error = None;
-            for outcome in queue.replay_many(tasks).await {
+            for outcome in queue.replay_many(jobs).await {
                 match outcome {
-                    Ok(new_task) => lines.push_str(&id_line(&new_task, arguments.json)),
+                    Ok(new_job) => lines.push_str(&id_line(&new_job, arguments.json)),
                     // Another client replayed this dead letter after it was listed.
                     Err(error)
-                        if selection.tasks.is_empty()
+                        if selection.jobs.is_empty()
                             && error.is(ErrorCode::NoNode)
                             && error.outcome() == Outcome::NotApplied => {}
                     Err(error) => first_error = first_error.or(Some(error)),
@@ -349,7 +349,7 @@ pub(crate) async fn replay(arguments: &Replay) -> Result<u8, Failure> {
             // Print every job that was created, even if another replay of the batch failed.
             print(&lines)?;
             first_error.map_or(Ok(()), Err)?;
-            progress.add(tasks.len());
+            progress.add(jobs.len());
         }
         Ok(0)
     })
@@ -360,13 +360,13 @@ pub(crate) async fn replay(arguments: &Replay) -> Result<u8, Failure> {
 pub(crate) async fn forget(selection: &Selection) -> Result<u8, Failure> {
     with_queue(&selection.session, &selection.root, async |queue| {
         let mut status = 0;
-        let selected = selection.tasks(&queue).await?;
+        let selected = selection.jobs(&queue).await?;
         let progress = Progress::counting("forgetting jobs", Some(selected.len()));
-        for tasks in selected.chunks(BATCH_SIZE) {
-            for (task, outcome) in tasks.iter().zip(queue.forget_many(tasks).await) {
+        for jobs in selected.chunks(BATCH_SIZE) {
+            for (job, outcome) in jobs.iter().zip(queue.forget_many(jobs).await) {
                 progress.add(1);
-                if !outcome? && !selection.tasks.is_empty() {
-                    crate::print_error(format_args!("job {task} has no result or dead letter"));
+                if !outcome? && !selection.jobs.is_empty() {
+                    crate::print_error(format_args!("job {job} has no result or dead letter"));
                     status = 1;
                 }
             }
@@ -381,12 +381,12 @@ impl Selection {
     ///
     /// Without job IDs, this function lists the dead letters up front. Jobs that fail while the
     /// command is running are not included.
-    async fn tasks(&self, queue: &TaskQueue) -> Result<Vec<JobId>, Failure> {
+    async fn jobs(&self, queue: &TaskQueue) -> Result<Vec<JobId>, Failure> {
         let _progress = Progress::timing("listing dead letters");
-        if self.tasks.is_empty() {
+        if self.jobs.is_empty() {
             Ok(queue.dead_jobs(&self.causes).await?)
         } else {
-            parse_task_ids(&self.tasks)
+            parse_job_ids(&self.jobs)
         }
     }
 }
@@ -395,6 +395,6 @@ pub(super) fn parse_cause(name: &str) -> Result<Cause, String> {
     name.parse().map_err(|error: pinfold_client::Error| error.message().to_owned())
 }
 
-pub(super) fn parse_task_ids(tasks: &[String]) -> Result<Vec<JobId>, Failure> {
-    tasks.iter().map(|task| parse_task_id(task)).collect()
+pub(super) fn parse_job_ids(jobs: &[String]) -> Result<Vec<JobId>, Failure> {
+    jobs.iter().map(|job| parse_job_id(job)).collect()
 }

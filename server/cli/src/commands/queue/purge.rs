@@ -12,7 +12,7 @@ use crate::output::Progress;
 /// A value of `--state`: a kind of record, or a part of one that an App distinguishes.
 #[derive(Clone, Copy, Debug)]
 enum State {
-    Task(Place),
+    Place(Place),
     Job(JobState),
 }
 
@@ -21,10 +21,10 @@ const STATES: [(&str, State); 10] = [
     ("due", State::Job(JobState::Waiting)),
     ("delayed", State::Job(JobState::Delayed)),
     ("blocked", State::Job(JobState::Blocked)),
-    ("assigned", State::Task(Place::Assigned)),
+    ("assigned", State::Place(Place::Assigned)),
     ("running", State::Job(JobState::Running)),
-    ("done", State::Task(Place::Done)),
-    ("dead", State::Task(Place::Dead)),
+    ("done", State::Place(Place::Done)),
+    ("dead", State::Place(Place::Dead)),
     ("failed", State::Job(JobState::Failed)),
     ("cancelled", State::Job(JobState::Cancelled)),
 ];
@@ -55,18 +55,18 @@ pub(crate) struct Purge {
 /// Deletes the selected jobs and prints their number.
 pub(crate) async fn purge(arguments: &Purge) -> Result<u8, Failure> {
     let Purge { root, states, filters, dry_run, json, session } = arguments;
-    let mut task_states = Vec::new();
+    let mut places = Vec::new();
     let mut job_states = Vec::new();
     for state in states {
         match *state {
-            State::Task(state) => task_states.push(state),
+            State::Place(state) => places.push(state),
             State::Job(state) => job_states.push(state),
         }
     }
     with_client(session, root, async |client| {
         let queue = TaskQueue::new(client.clone(), root);
         let options = PurgeOptions::from(filters.select_for_deletion(&queue, job_states).await?);
-        let options = options.states(task_states).dry_run(*dry_run);
+        let options = options.states(places).dry_run(*dry_run);
         let progress = Progress::timing(if *dry_run { "counting jobs" } else { "purging jobs" });
         let count = queue.purge(&options).await?;
         drop(progress);

@@ -4,7 +4,7 @@ use clap::Args;
 use pinfold_recipes::internal::inspect::JobState;
 use pinfold_recipes::{Cause, RetryOutcome};
 
-use super::operator::{parse_cause, parse_task_ids};
+use super::operator::{parse_cause, parse_job_ids};
 use super::selection::Filters;
 use super::{QueueSession, id_line, print, with_queue};
 use crate::commands::Failure;
@@ -17,14 +17,14 @@ pub(crate) struct Retry {
     root: String,
     /// Selects the jobs by their IDs, even if they were cancelled.
     #[arg(conflicts_with_all = ["names", "error_types"], value_name = "JOBS")]
-    tasks: Vec<String>,
+    jobs: Vec<String>,
     /// Selects all dead letters except the cancelled ones, which is the default.
-    #[arg(long, conflicts_with = "tasks")]
+    #[arg(long, conflicts_with = "jobs")]
     all: bool,
     /// Selects the dead letters with one of these causes: failed, vanished, deadline, cancelled or
     /// unreadable. Separate several causes with commas.
     #[arg(long = "cause", value_name = "CAUSE", value_delimiter = ',', value_parser = parse_cause)]
-    #[arg(conflicts_with = "tasks")]
+    #[arg(conflicts_with = "jobs")]
     causes: Vec<Cause>,
     #[command(flatten)]
     filters: Filters,
@@ -37,33 +37,33 @@ pub(crate) struct Retry {
 
 /// Retries the selected jobs, and prints the ID of each one that is back in the queue.
 pub(crate) async fn run(arguments: &Retry) -> Result<u8, Failure> {
-    let mut tasks = parse_task_ids(&arguments.tasks)?;
-    let are_named = !tasks.is_empty();
+    let mut jobs = parse_job_ids(&arguments.jobs)?;
+    let are_named = !jobs.is_empty();
     with_queue(&arguments.session, &arguments.root, async |queue| {
         let progress = Progress::timing("retrying jobs");
         if !are_named && arguments.causes.is_empty() {
             let selection = arguments.filters.select(&queue, [JobState::Failed]).await?;
-            tasks = queue.select_jobs(&selection).await?;
+            jobs = queue.select_jobs(&selection).await?;
         } else {
             if !are_named {
-                tasks = queue.dead_jobs(&arguments.causes).await?;
+                jobs = queue.dead_jobs(&arguments.causes).await?;
             }
             if !arguments.filters.is_empty() {
                 let states = [JobState::Failed, JobState::Cancelled];
                 let selected =
                     queue.select_jobs(&arguments.filters.select(&queue, states).await?).await?;
-                tasks.retain(|task| selected.binary_search(task).is_ok());
+                jobs.retain(|job| selected.binary_search(job).is_ok());
             }
         }
-        let outcomes = queue.retry_many(&tasks).await;
+        let outcomes = queue.retry_many(&jobs).await;
         drop(progress);
         let mut lines = String::new();
         let mut status = 0;
         let mut first_error = None;
-        for (task, outcome) in tasks.iter().zip(outcomes) {
+        for (job, outcome) in jobs.iter().zip(outcomes) {
             let reason = match outcome {
                 Ok(RetryOutcome::Revived) => {
-                    lines.push_str(&id_line(task, arguments.json));
+                    lines.push_str(&id_line(job, arguments.json));
                     continue;
                 }
                 Ok(RetryOutcome::Refused(reason)) => reason,
@@ -75,7 +75,7 @@ pub(crate) async fn run(arguments: &Retry) -> Result<u8, Failure> {
                     continue;
                 }
             };
-            crate::print_error(format_args!("job {task} is not retried, because {reason}"));
+            crate::print_error(format_args!("job {job} is not retried, because {reason}"));
             status = u8::from(are_named);
         }
         print(&lines)?;

@@ -3,7 +3,7 @@
 use clap::Args;
 use pinfold_recipes::internal::inspect::JobState;
 
-use super::operator::parse_task_ids;
+use super::operator::parse_job_ids;
 use super::selection::Filters;
 use super::{QueueSession, print, with_queue};
 use crate::commands::Failure;
@@ -20,7 +20,7 @@ pub(crate) struct RunNow {
     /// Selects the jobs by their IDs.
     #[arg(required_unless_present_any = SELECTORS, conflicts_with_all = SELECTORS)]
     #[arg(value_name = "JOBS")]
-    tasks: Vec<String>,
+    jobs: Vec<String>,
     /// Selects all delayed jobs.
     #[arg(long)]
     all: bool,
@@ -35,18 +35,18 @@ pub(crate) struct RunNow {
 
 /// Ends the delays of the selected jobs, and prints their number.
 pub(crate) async fn run(arguments: &RunNow) -> Result<u8, Failure> {
-    let mut named = parse_task_ids(&arguments.tasks)?;
+    let mut named = parse_job_ids(&arguments.jobs)?;
     named.sort();
     named.dedup();
     with_queue(&arguments.session, &arguments.root, async |queue| {
         let progress = Progress::timing("ending delays");
-        let tasks = if named.is_empty() {
+        let jobs = if named.is_empty() {
             let delayed = arguments.filters.select(&queue, [JobState::Delayed]).await?;
             queue.select_jobs(&delayed).await?
         } else {
             named.clone()
         };
-        let count = queue.run_now_many(&tasks).await?;
+        let count = queue.run_now_many(&jobs).await?;
         drop(progress);
         let line = match (arguments.json, count) {
             (true, _) => serde_json::json!({ "run_now": count }).to_string(),

@@ -120,12 +120,12 @@ pub(crate) async fn work(arguments: &Work) -> Result<u8, Failure> {
         };
         match claimed {
             Ok(claim) => {
-                let task = claim.job.clone();
+                let job = claim.job.clone();
                 let is_confirmed = attempt(arguments, claim, &client, &mut signal_count).await?;
                 if !is_confirmed && *signal_count.borrow() > 0 {
                     close(&client).await;
                     return Err(Failure::Lost(format!(
-                        "stopped before the servers confirmed the outcome of job {task}; it may \
+                        "stopped before the servers confirmed the outcome of job {job}; it may \
                          count as interrupted by a crash"
                     )));
                 }
@@ -315,7 +315,7 @@ struct Pipes {
 
 impl Pipes {
     /// Creates the pipes and returns the worker's ends together with the program's ends.
-    fn new(task: &JobId) -> Result<(Pipes, Streams), Failure> {
+    fn new(job: &JobId) -> Result<(Pipes, Streams), Failure> {
         let create = || {
             let (stdin, input) = io::pipe()?;
             let (output, stdout) = io::pipe()?;
@@ -324,7 +324,7 @@ impl Pipes {
             let pipes = Pipes {
                 input: Some(pipe::Sender::from_owned_fd(input.into())?),
                 output: pipe::Receiver::from_owned_fd(output.into())?,
-                log: tokio::spawn(Log::new(task).forward(log)),
+                log: tokio::spawn(Log::new(job).forward(log)),
             };
             Ok((pipes, [OwnedFd::from(stdin), stdout.into(), stderr.into()]))
         };

@@ -1,7 +1,7 @@
 //! The endpoint that changes a task queue. Each action is a call to the recipes, made by a client
 //! that has the caller's identities.
 
-mod tasks;
+mod jobs;
 
 use std::time::Duration;
 
@@ -14,10 +14,10 @@ use pinfold_state::acl::SUPER_SCHEME;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use self::tasks::Selection;
+use self::jobs::Selection;
 use super::local_client::LocalConnector;
 use super::reader::CallerTree;
-use super::{bad_request, http_error, parse_task_id};
+use super::{bad_request, http_error, parse_job_id};
 use crate::admin::access::Caller;
 use crate::admin::console::{Console, HttpError, identity, writes};
 use crate::shared::Shared;
@@ -142,12 +142,12 @@ impl ActionRun<'_> {
             | Forget { tasks }
             | Purge { tasks }
             | RunNow { tasks } => {
-                return self.change_tasks(tasks).await;
+                return self.change_jobs(tasks).await;
             }
             RetryWorkflow { job, include_cancelled } => {
-                return self.retry_workflow(parse_task_id(job)?, *include_cancelled).await;
+                return self.retry_workflow(parse_job_id(job)?, *include_cancelled).await;
             }
-            CancelWorkflow { job } => return self.cancel_workflow(&parse_task_id(job)?).await,
+            CancelWorkflow { job } => return self.cancel_workflow(&parse_job_id(job)?).await,
             RunSchedule { name } => self.acl_for(|queue| Ok(queue.schedule_path(name))),
             _ => self.acl_for(|queue| Ok(queue.parent_path(Place::Waiting))),
         };
@@ -155,8 +155,8 @@ impl ActionRun<'_> {
         let outcome = self.change_queue(&client).await;
         // If closing fails, the session expires.
         let _ = client.close().await;
-        let new_task = outcome.map_err(|error| http_error(&error))?;
-        Ok(json!({ "new_task": new_task.as_ref().map(JobId::as_str) }))
+        let new_job = outcome.map_err(|error| http_error(&error))?;
+        Ok(json!({ "new_task": new_job.as_ref().map(JobId::as_str) }))
     }
 
     async fn change_queue(&self, client: &Client) -> Result<Option<JobId>, Error> {

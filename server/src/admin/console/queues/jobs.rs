@@ -8,7 +8,7 @@ use pinfold_recipes::internal::inspect::{JobQuery, SearchScope, TextSearch};
 use serde_json::{Value, json};
 
 use super::{
-    TASKS_PER_PAGE, bad_request, http_error, inspect, is_descending, optional, parse_task_id,
+    JOBS_PER_PAGE, bad_request, http_error, inspect, is_descending, optional, parse_job_id,
     required,
 };
 use crate::admin::commands::Query;
@@ -57,7 +57,7 @@ pub(in crate::admin::console) fn jobs(
     let after = optional(query, "after");
     let is_descending = is_descending(query)?;
     inspect(console, query, ids, |queue| {
-        Ok(json!(queue.jobs(&filter, after, is_descending, TASKS_PER_PAGE)?))
+        Ok(json!(queue.jobs(&filter, after, is_descending, JOBS_PER_PAGE)?))
     })
 }
 
@@ -78,8 +78,8 @@ pub(in crate::admin::console) fn dependents(
     query: &Query,
     ids: &[Id],
 ) -> Result<Value, HttpError> {
-    let first = parse_task_id(required(query, "first")?)?;
-    let last = parse_task_id(required(query, "last")?)?;
+    let first = parse_job_id(required(query, "first")?)?;
+    let last = parse_job_id(required(query, "last")?)?;
     let after = optional(query, "after");
     inspect(console, query, ids, |queue| {
         Ok(json!(queue.dependents_of_range([&first, &last], after)?))
@@ -92,7 +92,7 @@ pub(in crate::admin::console) fn workflow(
     query: &Query,
     ids: &[Id],
 ) -> Result<Value, HttpError> {
-    let root = parse_task_id(required(query, "id")?)?;
+    let root = parse_job_id(required(query, "id")?)?;
     inspect(console, query, ids, |queue| Ok(json!({ "workflow": queue.workflow(&root)? })))
 }
 
@@ -102,6 +102,6 @@ pub(in crate::admin::console) fn workflows(
     query: &Query,
     ids: &[Id],
 ) -> Result<Value, HttpError> {
-    let job = parse_task_id(required(query, "id")?)?;
+    let job = parse_job_id(required(query, "id")?)?;
     inspect(console, query, ids, |queue| Ok(json!({ "roots": queue.workflows_of(&job)? })))
 }

@@ -165,7 +165,7 @@ impl TreeReader for CommonTree<'_> {
 fn stored(node: &Node) -> StoredZnode {
     let data = node.data.clone().map(Bytes::from_owner).unwrap_or_default();
     // Clients see the numbers that a restore has skipped only at the next change of the children,
-    // where the inspector would take them for finished tasks.
+    // where the inspector would take them for finished jobs.
     let cversion = node.creations.wrapping_mul(2).wrapping_sub(node.child_count() as i32);
     StoredZnode { data, stat: Stat { cversion, ..node.stat() } }
 }

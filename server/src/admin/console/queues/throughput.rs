@@ -38,7 +38,7 @@ pub(super) enum ChartRange {
 struct Bar {
     done: u32,
     dead: u32,
-    /// The number of waiting tasks at the end of the period.
+    /// The number of waiting jobs at the end of the period.
     waiting: u32,
     /// How many of them were neither delayed nor blocked, if they have been counted.
     due: Option<u32>,
@@ -169,7 +169,7 @@ impl Throughput {
 
     /// Records the slot that has just ended, and forgets the queues that have been deleted.
     pub(in crate::admin::console) fn record_slot(&self, shared: &Shared) {
-        // A server that is replaying its log would count old tasks.
+        // A server that is replaying its log would count old jobs.
         if shared.mode().is_none() {
             return;
         }

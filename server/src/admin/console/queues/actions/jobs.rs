@@ -1,4 +1,4 @@
-//! The actions on individual tasks and on workflows.
+//! The actions on individual jobs and on workflows.
 
 use futures::future::join_all;
 use hyper::StatusCode;
@@ -13,31 +13,31 @@ use super::{ActionRun, QueueAction};
 use crate::admin::commands::Query;
 use crate::admin::console::HttpError;
 use crate::admin::console::queues::jobs::parse_filter;
-use crate::admin::console::queues::{CallerTree, bad_request, http_error, parse_task_id};
+use crate::admin::console::queues::{CallerTree, bad_request, http_error, parse_job_id};
 
-/// The maximum number of tasks in one request.
-const MAX_TASKS: usize = 100;
+/// The maximum number of jobs in one request.
+const MAX_JOBS: usize = 100;
 
-/// How the tasks of a bulk action were selected. The action skips those that have changed since.
+/// How the jobs of a bulk action were selected. The action skips those that have changed since.
 #[derive(Deserialize)]
 pub(super) struct Selection {
     /// The parameters of the `job-ids` endpoint.
     filter: Query,
-    /// The highest zxid that the endpoint has returned. A task that has moved since is skipped even
-    /// if it matches again, so that a task that fails again is not retried twice.
+    /// The highest zxid that the endpoint has returned. A job that has moved since is skipped even
+    /// if it matches again, so that a job that fails again is not retried twice.
     zxid: Option<String>,
 }
 
-/// The result of an action on one task. A retry yields the ID under which the task waits.
-type TaskOutcome = Result<Option<JobId>, HttpError>;
+/// The result of an action on one job. A retry yields the ID under which the job waits.
+type JobOutcome = Result<Option<JobId>, HttpError>;
 
-fn report_retry(task: &JobId, outcome: Result<RetryOutcome, Error>) -> TaskOutcome {
+fn report_retry(job: &JobId, outcome: Result<RetryOutcome, Error>) -> JobOutcome {
     match outcome.map_err(|error| http_error(&error))? {
-        RetryOutcome::Revived => Ok(Some(task.clone())),
+        RetryOutcome::Revived => Ok(Some(job.clone())),
         RetryOutcome::Refused(reason) => {
-            Err((StatusCode::CONFLICT, format!("job {task} is not retried, because {reason}")))
+            Err((StatusCode::CONFLICT, format!("job {job} is not retried, because {reason}")))
         }
-        _ => Err((StatusCode::NOT_FOUND, format!("job {task} has no failure"))),
+        _ => Err((StatusCode::NOT_FOUND, format!("job {job} has no failure"))),
     }
 }
 
@@ -53,12 +53,12 @@ impl ActionRun<'_> {
         if include_cancelled {
             states.push(JobState::Cancelled);
         }
-        let tasks = self.inspect(move |queue| queue.workflow_jobs(&root, &states)).await?;
-        if tasks.is_empty() {
+        let jobs = self.inspect(move |queue| queue.workflow_jobs(&root, &states)).await?;
+        if jobs.is_empty() {
             return Err((StatusCode::CONFLICT, "no job of the workflow has failed".to_owned()));
         }
-        let outcomes = self.change_group(self.open_session(acl).await?, &tasks).await;
-        self.report(tasks.into_iter().zip(outcomes).collect(), 0)
+        let outcomes = self.change_group(self.open_session(acl).await?, &jobs).await;
+        self.report(jobs.into_iter().zip(outcomes).collect(), 0)
     }
 
     pub(super) async fn cancel_workflow(&self, root: &JobId) -> Result<Value, HttpError> {
@@ -78,57 +78,55 @@ impl ActionRun<'_> {
         format!("cancelled in the console by {}", self.user)
     }
 
-    /// Returns those of `tasks` that have not changed since the request's selection.
-    async fn still_selected(&self, mut tasks: Vec<JobId>) -> Result<Vec<JobId>, HttpError> {
-        let Some(Selection { filter, zxid }) = &self.request.selection else { return Ok(tasks) };
+    /// Returns those of `jobs` that have not changed since the request's selection.
+    async fn still_selected(&self, mut jobs: Vec<JobId>) -> Result<Vec<JobId>, HttpError> {
+        let Some(Selection { filter, zxid }) = &self.request.selection else { return Ok(jobs) };
         let filter = parse_filter(filter)?;
         let zxid = zxid.as_deref().map_or(Ok(i64::MAX), |text| {
             text.parse().map_err(|_| bad_request(format!("zxid is {text:?}: use a decimal number")))
         })?;
         let keep = move |queue: &Inspector<'_>| {
-            tasks.retain(|task| queue.still_matches(task, &filter, zxid));
-            tasks
+            jobs.retain(|job| queue.still_matches(job, &filter, zxid));
+            jobs
         };
         self.inspect(keep).await
     }
 
-    /// Applies the action to each task, and reports each outcome.
-    pub(super) async fn change_tasks(&self, names: &[String]) -> Result<Value, HttpError> {
-        if !(1..=MAX_TASKS).contains(&names.len()) {
+    /// Applies the action to each job, and reports each outcome.
+    pub(super) async fn change_jobs(&self, names: &[String]) -> Result<Value, HttpError> {
+        if !(1..=MAX_JOBS).contains(&names.len()) {
             let count = names.len();
-            return Err(bad_request(format!(
-                "the request has {count} tasks: send 1 to {MAX_TASKS}"
-            )));
+            return Err(bad_request(format!("the request has {count} jobs: send 1 to {MAX_JOBS}")));
         }
-        let mut outcomes: Vec<(JobId, TaskOutcome)> = Vec::new();
-        // A client has one default ACL, so tasks with different ACLs need different sessions.
+        let mut outcomes: Vec<(JobId, JobOutcome)> = Vec::new();
+        // A client has one default ACL, so jobs with different ACLs need different sessions.
         let mut groups: Vec<(Vec<Acl>, Vec<JobId>)> = Vec::new();
-        let tasks = names.iter().map(|name| parse_task_id(name)).collect::<Result<_, _>>()?;
-        for task in self.still_selected(tasks).await? {
-            match self.acl_for(|queue| queue.job_path(&task)) {
+        let jobs = names.iter().map(|name| parse_job_id(name)).collect::<Result<_, _>>()?;
+        for job in self.still_selected(jobs).await? {
+            match self.acl_for(|queue| queue.job_path(&job)) {
                 Ok(acl) => match groups.iter_mut().find(|(known, _)| *known == acl) {
-                    Some((_, tasks)) => tasks.push(task),
-                    None => groups.push((acl, vec![task])),
+                    Some((_, jobs)) => jobs.push(job),
+                    None => groups.push((acl, vec![job])),
                 },
-                Err(error) => outcomes.push((task, Err(error))),
+                Err(error) => outcomes.push((job, Err(error))),
             }
         }
-        for (acl, tasks) in groups {
+        for (acl, jobs) in groups {
             let changed = match self.open_session(acl).await {
-                Ok(client) => self.change_group(client, &tasks).await,
-                Err(error) => vec![Err(error); tasks.len()],
+                Ok(client) => self.change_group(client, &jobs).await,
+                Err(error) => vec![Err(error); jobs.len()],
             };
-            outcomes.extend(tasks.into_iter().zip(changed));
+            outcomes.extend(jobs.into_iter().zip(changed));
         }
         let skipped = names.len() - outcomes.len();
         self.report(outcomes, skipped)
     }
 
-    /// Builds the response. The request fails as a whole if no task was changed, unless it has a
-    /// selection and only the states of the tasks were in the way.
+    /// Builds the response. The request fails as a whole if no job was changed, unless it has a
+    /// selection and only the states of the jobs were in the way.
     fn report(
         &self,
-        outcomes: Vec<(JobId, TaskOutcome)>,
+        outcomes: Vec<(JobId, JobOutcome)>,
         skipped: usize,
     ) -> Result<Value, HttpError> {
         let is_about_state =
@@ -139,71 +137,69 @@ impl ActionRun<'_> {
         {
             return Err(error.clone());
         }
-        let entries = outcomes.iter().map(|(task, outcome)| match outcome {
+        let entries = outcomes.iter().map(|(job, outcome)| match outcome {
             Ok(new) => {
-                json!({ "task": task.as_str(), "new_task": new.as_ref().map(JobId::as_str) })
+                json!({ "task": job.as_str(), "new_task": new.as_ref().map(JobId::as_str) })
             }
             Err((status, message)) => {
-                json!({ "task": task.as_str(), "error": message, "status": status.as_u16() })
+                json!({ "task": job.as_str(), "error": message, "status": status.as_u16() })
             }
         });
         Ok(json!({ "outcomes": entries.collect::<Value>(), "skipped": skipped }))
     }
 
-    async fn change_group(&self, client: Client, tasks: &[JobId]) -> Vec<TaskOutcome> {
+    async fn change_group(&self, client: Client, jobs: &[JobId]) -> Vec<JobOutcome> {
         let queue = TaskQueue::new(client.clone(), &self.request.path);
-        let report = |changed: Vec<Result<bool, Error>>, refusal: &str| -> Vec<TaskOutcome> {
-            let outcomes = tasks.iter().zip(changed).map(|(task, changed)| match changed {
+        let report = |changed: Vec<Result<bool, Error>>, refusal: &str| -> Vec<JobOutcome> {
+            let outcomes = jobs.iter().zip(changed).map(|(job, changed)| match changed {
                 Ok(true) => Ok(None),
-                Ok(false) => Err((StatusCode::CONFLICT, format!("job {task} {refusal}"))),
+                Ok(false) => Err((StatusCode::CONFLICT, format!("job {job} {refusal}"))),
                 Err(error) => Err(http_error(&error)),
             });
             outcomes.collect()
         };
         let outcomes = match &self.request.action {
             QueueAction::Retry { .. } | QueueAction::RetryWorkflow { .. } => {
-                self.retry(&client, &queue, tasks).await
+                self.retry(&client, &queue, jobs).await
             }
             QueueAction::Cancel { .. } => {
                 let reason = self.cancellation_reason();
-                let cancellations = tasks.iter().map(|task| queue.cancel(task, &reason));
+                let cancellations = jobs.iter().map(|job| queue.cancel(job, &reason));
                 report(join_all(cancellations).await, "has already finished")
             }
-            QueueAction::RunNow { .. } => report(
-                join_all(tasks.iter().map(|task| queue.run_now(task))).await,
-                "is not delayed",
-            ),
+            QueueAction::RunNow { .. } => {
+                report(join_all(jobs.iter().map(|job| queue.run_now(job))).await, "is not delayed")
+            }
             QueueAction::Purge { .. } => {
                 let unstarted = [JobState::Waiting, JobState::Delayed, JobState::Blocked];
-                let options = PurgeOptions::from(JobSelection::new(unstarted)).only(tasks.to_vec());
+                let options = PurgeOptions::from(JobSelection::new(unstarted)).only(jobs.to_vec());
                 let purged = queue.purge(&options).await;
-                // A purge only returns a count, so the tree must show which tasks are gone.
-                let outcome = |task| match self.acl_for(|queue| queue.job_path(task)) {
+                // A purge only returns a count, so the tree must show which jobs are gone.
+                let outcome = |job| match self.acl_for(|queue| queue.job_path(job)) {
                     Err((StatusCode::NOT_FOUND, _)) => Ok(true),
                     _ => purged.clone().map(|_| false),
                 };
-                report(tasks.iter().map(outcome).collect(), "has already started")
+                report(jobs.iter().map(outcome).collect(), "has already started")
             }
-            _ => report(queue.forget_many(tasks).await, "has no result or failure"),
+            _ => report(queue.forget_many(jobs).await, "has no result or failure"),
         };
         // If closing fails, the session expires.
         let _ = client.close().await;
         outcomes
     }
 
-    /// Retries `tasks`, except those that would fail again at once because an input was deleted.
-    async fn retry(&self, client: &Client, queue: &TaskQueue, tasks: &[JobId]) -> Vec<TaskOutcome> {
-        // After an error, the retry repeats the same reads, and reports the error for each task.
-        let lost = lost_inputs(client, &self.request.path, tasks).await.unwrap_or_default();
-        let possible =
-            Vec::from_iter(tasks.iter().filter(|task| !lost.contains_key(*task)).cloned());
+    /// Retries `jobs`, except those that would fail again at once because an input was deleted.
+    async fn retry(&self, client: &Client, queue: &TaskQueue, jobs: &[JobId]) -> Vec<JobOutcome> {
+        // After an error, the retry repeats the same reads, and reports the error for each job.
+        let lost = lost_inputs(client, &self.request.path, jobs).await.unwrap_or_default();
+        let possible = Vec::from_iter(jobs.iter().filter(|job| !lost.contains_key(*job)).cloned());
         let mut retries = queue.retry_many(&possible).await.into_iter();
-        let outcome = |task: &JobId| match lost.get(task) {
+        let outcome = |job: &JobId| match lost.get(job) {
             Some(input) => Ok(RetryOutcome::Refused(format!("it needs the deleted job {input}"))),
             None => retries.next().unwrap_or(Ok(RetryOutcome::NotFailed)),
         };
-        let outcomes = tasks.iter().zip(tasks.iter().map(outcome));
-        outcomes.map(|(task, outcome)| report_retry(task, outcome)).collect()
+        let outcomes = jobs.iter().zip(jobs.iter().map(outcome));
+        outcomes.map(|(job, outcome)| report_retry(job, outcome)).collect()
     }
 
     /// Reads the queue with the caller's permissions, on a blocking thread.
