@@ -6696,8 +6696,8 @@ pinfold_status_t pinfold_task_queue_forget_dead_async(pinfold_client_t *client,
  * Adds a schedule that is timed by either `cron` or `every_ms`. The leading master submits one
  * job each time the schedule is due. Adding an identical schedule again has no effect, so a
  * program can add its schedules each time it starts. A different definition replaces the existing
- * schedule of that name. Scheduled jobs cannot use the `delay_ms`, `not_before_ms` or `key`
- * options.
+ * schedule of that name. Scheduled jobs cannot use `delay_ms` or `not_before_ms`, and can have a
+ * `key` only if `key_until` is `finished`.
  *
  * - `root`: The root znode of the task queue. It is created if it does not exist.
  * - `schedule`: The name of the schedule. It must not contain a slash.

@@ -46,7 +46,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
               submits one job each time the schedule is due. Adding an identical schedule again \
               has no effect, so a program can add its schedules each time it starts. A different \
               definition replaces the existing schedule of that name. Scheduled jobs cannot use \
-              the `delay_ms`, `not_before_ms` or `key` options.",
+              `delay_ms` or `not_before_ms`, and can have a `key` only if `key_until` is \
+              `finished`.",
         args: ADD_ARGS,
         result: "done",
         errors: &["INVALID_ARGUMENT"],
