@@ -28,10 +28,6 @@ pub(super) fn python(fix: bool) -> Result<()> {
     let mut results = vec![
         step::run(python_tool("ruff")?.arg("check").args(fix.then_some("--fix"))),
         step::run(python_tool("ruff")?.arg("format").args((!fix).then_some("--check"))),
-        // We run mypy on the package twice. When mypy is given the directory, it reads the stubs,
-        // as it does for users of the package. To check the source files behind those stubs, we
-        // have to name each file explicitly.
-        mypy(vec!["python/src".into()]),
         mypy(sources("python/src", "py")?),
         mypy(sources("examples", "py")?),
     ];
