@@ -151,9 +151,7 @@ def test_on_failure_follows_a_cancellation_and_a_failed_input(
         blocked = task.submit(stuck.output)
         info = blocked.info()
         assert (info.state, info.inputs, info.args) == ("blocked", (stuck.id,), (None,))
-        assert (
-            info.waits_for == blocked.status().waits_for == f"the job waits for input {stuck.id}"
-        )
+        assert info.waits_for == blocked.status().waits_for == f"the job waits for input {stuck.id}"
         assert [it.id for it in app.jobs("blocked")] == [blocked.id]
         assert (app.counts().blocked, app.counts().waiting) == (1, 1)
         stuck.cancel("not needed")
