@@ -6,6 +6,7 @@
 
 import { queueMicrotask, reportUncaught, setImmediate } from "./host/timers";
 import { Admission, type NativeItem, type Shortcuts } from "./native";
+import type { Details, Start } from "./start";
 
 /** The time for which handlers start one after another before timers and I/O get a turn. */
 const TURN_NS = 2_000_000n;
@@ -15,17 +16,9 @@ const TASK_FIELDS = 5;
 
 const now = process.hrtime.bigint;
 
-/** @internal A task whose handler may be called. */
-export interface AdmittedTask {
-  readonly id: string;
+/** @internal A task whose handler may be called. A short payload in ASCII is a string. */
+export interface AdmittedTask extends Start {
   readonly worker: string;
-  readonly name: string;
-  readonly attempt: number;
-  readonly token: bigint;
-  /** A short payload in ASCII is a string. */
-  readonly payload: string | Buffer;
-  /** The details of the attempt in the core's JSON form. */
-  readonly details: string;
 }
 
 /** @internal What a `TaskStarter` needs from its inbox. */
@@ -48,7 +41,7 @@ export class TaskStarter {
   #next = 0;
   /** The name and the details of the previous task, which the native module does not repeat. */
   #name = "";
-  #details = "";
+  #details: Details = { max_attempts: 0, submitted_at_ms: 0 };
   /** The time until which handlers may start without yielding to the event loop. */
   #until: bigint | undefined;
   /** Whether a start is queued, or the microtasks of a handler are still running. */
@@ -131,7 +124,7 @@ export class TaskStarter {
         this.#inbox.reportLosses();
         continue;
       }
-      if (typeof admission === "string") this.#details = admission;
+      if (typeof admission === "string") this.#details = JSON.parse(admission);
       const task = this.#take();
       if (admission !== Admission.Refused) {
         this.#begin(task);
@@ -150,6 +143,7 @@ export class TaskStarter {
     if (!this.hasTasks) this.#fields = [];
 
     this.#name = (fields[at + 3] as string | null) ?? this.#name;
+    const details = this.#details;
     return {
       id: fields[at] as string,
       worker: this.#worker,
@@ -157,7 +151,12 @@ export class TaskStarter {
       attempt: fields[at + 2] as number,
       token: fields[at + 1] as bigint,
       payload: fields[at + 4] as string | Buffer,
-      details: this.#details,
+      // Spreading the details would take several times as long.
+      metadata: details.metadata,
+      max_attempts: details.max_attempts,
+      submitted_at_ms: details.submitted_at_ms,
+      submit_once: details.submit_once,
+      failure_type: details.failure_type,
     };
   }
 

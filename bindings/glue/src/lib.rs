@@ -46,6 +46,7 @@ pub use pinfold_client::{
     ReadResult, Request, SessionState, Stat, WatchEvent, WatcherType,
 };
 pub use pinfold_recipes::AttemptDetails;
+pub use pinfold_recipes::internal::Start;
 pub use pinfold_recipes::internal::{ProvidedHold, default_id, error_type_of};
 pub use pinfold_system::{StopSignals, monotonic_time};
 pub use recipe::memory_queue::MemoryQueue;

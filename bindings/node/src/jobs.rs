@@ -121,7 +121,8 @@ impl DrainedJobs {
 
     /// Commits the result of the latest job if `call` has an argument, and admits the next job.
     ///
-    /// Returns an [`Admission`], or new details as JSON, which is cheaper than an object.
+    /// Returns an [`Admission`], or new details as JSON, which is cheaper than an object. The rest
+    /// of the job's `Start` has arrived with its run.
     pub(crate) fn admit_next(
         &mut self,
         client: &Client,
@@ -138,7 +139,7 @@ impl DrainedJobs {
 
         self.latest = self.waiting.pop_front();
         let admit = |job: &DrainedJob| client.admit_job(job.worker, &job.id, job.token);
-        Ok(match self.latest.as_ref().and_then(admit) {
+        Ok(match self.latest.as_ref().and_then(admit).map(|start| start.details) {
             None => Either::A(Admission::Refused as u32),
             details if details == self.details => Either::A(Admission::SameDetails as u32),
             Some(details) => {

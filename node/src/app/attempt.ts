@@ -1,10 +1,11 @@
-// Runs one attempt of a task. The in-process worker and the child of `pinfold work` share this
-// code, so that a task has the same outcome in both.
+// Runs one attempt of a job. The in-process worker, the child of `pinfold work` and the eager mode
+// share this code, so that a job has the same outcome in all three.
 
 import { inspect } from "node:util";
 import * as argument from "../argument";
 import { type Ending, endingOf, errorType, failed, isError } from "../recipes/tasks/failure";
-import { type Attempt, TaskScope } from "./current";
+import type { Start } from "../start";
+import { type SignalSource, TaskScope } from "./current";
 import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
 import { checkOrigin } from "./job";
@@ -13,8 +14,8 @@ import { sourceOf } from "./output";
 import { findUnlisted } from "./retry-on";
 import { decodeCall, decodePayload, encodeValue, MAX_PAYLOAD_BYTES } from "./values";
 
-/** How an attempt ended, with the fields of the frame that reports it to `pinfold work`. */
-export type AttemptOutcome = { readonly type: "done"; readonly result: string } | Ending;
+/** How an attempt ended: with a result in JSON, or without one. */
+export type AttemptOutcome = string | Ending;
 
 /** The outcome that returns a job to the queue without using an attempt. */
 export const GIVE_BACK: Ending = { type: "give_back" };
@@ -31,19 +32,19 @@ const NativePromise = (async () => {})().constructor as PromiseConstructor;
 export function runAttempt(
   definition: Definition,
   hooks: Hooks,
-  payload: string | Uint8Array,
-  attempt: Attempt,
+  start: Start,
+  source: SignalSource,
   publish: (progress: Buffer) => void,
   finish: (outcome: AttemptOutcome) => void,
 ): void {
   let text: string | undefined;
   let args: unknown[];
   try {
-    text = decodePayload(definition.subject, payload);
+    text = decodePayload(definition.subject, start.payload);
     args = decodeCall(definition.subject, text, definition.conversions);
-    if (typeof attempt.failureType === "string") {
+    if (typeof start.failure_type === "string") {
       const { error_type: _, ...failure } = Object(args[0]);
-      args = definition.failureArguments({ ...failure, errorType: attempt.failureType });
+      args = definition.failureArguments({ ...failure, errorType: start.failure_type });
     }
     definition.checkCount(args);
   } catch (error) {
@@ -53,7 +54,7 @@ export function runAttempt(
     finish(isJson ? { ...fatal(error), declined: true } : fatal(error));
     return;
   }
-  new Call(definition, new TaskScope(attempt, args, publish)).start(hooks, finish);
+  new Call(definition, new TaskScope(start, args, source, publish)).start(hooks, finish);
 }
 
 /** One call of a handler. Its private methods run in the task's context. */
@@ -74,7 +75,7 @@ class Call {
     const scope = this.#scope;
     const { connection, retryOn, submitsOnce } = this.#definition;
     const fail = (error: unknown): void =>
-      finish(this.#invalid ?? failureOf(error, retryOn, scope.attempt));
+      finish(this.#invalid ?? failureOf(error, retryOn, scope.source));
     // A handler that has seen the abort may have left work undone.
     const succeed = (): void => finish(scope.hasSeenAbort ? GIVE_BACK : this.#outcome);
     const accept = (result: unknown): void => {
@@ -90,7 +91,7 @@ class Call {
     };
 
     try {
-      if (submitsOnce || scope.attempt.submitOnce) {
+      if (submitsOnce || scope.start.submit_once) {
         const call = (): Promise<unknown> => this.#callInside(hooks);
         scope.run(() => withReceipts(scope.task, connection, call)).then(succeed, fail);
       } else if (hooks.middleware.length > 0) {
@@ -105,10 +106,10 @@ class Call {
 
   /** Calls the handler inside the App's middleware, if there is any. */
   #callInside(hooks: Hooks): Promise<unknown> {
-    const { attempt, task } = this.#scope;
+    const { source, task } = this.#scope;
     return hooks.around(task, async () => {
       // A middleware may have waited, for example for a connection, until the attempt was over.
-      if (hooks.middleware.length > 0) attempt.source.signal.throwIfAborted();
+      if (hooks.middleware.length > 0) source.signal.throwIfAborted();
       const result = await this.#callHandler();
       // Middleware must see an invalid result as a failure, for example to roll a transaction back.
       const checked = this.#accept(result);
@@ -131,13 +132,13 @@ class Call {
       this.#invalid = fatal(error);
       throw error;
     }
-    if (this.#outcome.type !== "forward") return undefined;
+    if (typeof this.#outcome === "string") return undefined;
     return sourceOf(result)?.job.checkTask(undefined);
   }
 }
 
 /** Returns the outcome of a handler or a middleware that has thrown `error`. */
-function failureOf(error: unknown, retryOn: Definition["retryOn"], { source }: Attempt): Ending {
+function failureOf(error: unknown, retryOn: Definition["retryOn"], source: SignalSource): Ending {
   // The reason for an abort decides, not the error with which the handler stops.
   if (!retryOn || source.signal.aborted) return endingOf(error, describeThrown);
   return endingOf(error, describeThrown, (thrown) => findUnlisted(retryOn, thrown));
@@ -150,11 +151,11 @@ function outcomeOf(definition: Definition, result: unknown): AttemptOutcome {
   const { job, kind } = sourceOf(result) ?? {};
   if (job && kind === "output") {
     checkOrigin(subject, job, connection);
-    return { type: "forward", task: job.id, reason: job.id };
+    return { type: "forward", task: job.id };
   }
   const encoded = encodeValue(subject, result, conversions);
   const bytes = Buffer.byteLength(encoded);
-  if (bytes <= MAX_PAYLOAD_BYTES) return { type: "done", result: encoded };
+  if (bytes <= MAX_PAYLOAD_BYTES) return encoded;
   throw argument.invalid(`${subject} has ${bytes} bytes, the limit is ${MAX_PAYLOAD_BYTES}`);
 }
 

@@ -5,6 +5,7 @@ import * as argument from "../argument";
 import { PinfoldError } from "../error";
 import { setImmediate } from "../host/timers";
 import { MAX_PROGRESS_BYTES } from "../recipes/tasks/progress";
+import type { Start } from "../start";
 import { UNLIMITED_ATTEMPTS } from "./options";
 import { encodeValue } from "./values";
 
@@ -51,48 +52,9 @@ export interface TaskAttempt extends CurrentTask {
   readonly args: readonly unknown[];
 }
 
-/** @internal What a worker knows about an attempt. */
-export interface Attempt extends Omit<CurrentTask, "report" | "isLastAttempt" | "signal"> {
-  /** Provides the signal. A signal is slow to create, so it is only read on demand. */
-  readonly source: { readonly signal: AbortSignal };
-  /** Whether the job was submitted with `submitOnce`. */
-  readonly submitOnce?: boolean | undefined;
-  /** For a job of `onFailure`, the name of the class of the failed job's exception. */
-  readonly failureType?: string | null | undefined;
-}
-
-/** @internal The details of an attempt in the core's JSON form. */
-export interface Details {
-  readonly metadata?: Readonly<Record<string, string>>;
-  readonly max_attempts: number;
-  readonly submitted_at_ms: number;
-  readonly submit_once?: boolean;
-  readonly failure_type?: string;
-}
-
-/** @internal Adds the details to an attempt. */
-export function withDetails(
-  {
-    id,
-    name,
-    attempt,
-    token,
-    source,
-  }: Pick<Attempt, "id" | "name" | "attempt" | "token" | "source">,
-  details: Details,
-): Attempt {
-  return {
-    id,
-    name,
-    attempt,
-    token,
-    source,
-    metadata: details.metadata ?? {},
-    maxAttempts: details.max_attempts === UNLIMITED_ATTEMPTS ? Infinity : details.max_attempts,
-    submittedAtMs: details.submitted_at_ms,
-    submitOnce: details.submit_once,
-    failureType: details.failure_type,
-  };
+/** @internal Provides an attempt's signal, which is slow to create and is only read on demand. */
+export interface SignalSource {
+  readonly signal: AbortSignal;
 }
 
 const storage = new AsyncLocalStorage<TaskScope>();
@@ -111,16 +73,23 @@ export function currentTaskOrNull(): TaskAttempt | null {
 
 /** @internal The context in which the application's code runs during an attempt. */
 export class TaskScope {
-  readonly attempt: Attempt;
+  readonly start: Start;
   readonly args: readonly unknown[];
+  readonly source: SignalSource;
   readonly #publish: (progress: Buffer) => void;
   #task: TaskAttempt | undefined;
   #signal: AbortSignal | undefined;
 
   /** `publish` receives the attempt's progress reports. */
-  constructor(attempt: Attempt, args: readonly unknown[], publish: (progress: Buffer) => void) {
-    this.attempt = attempt;
+  constructor(
+    start: Start,
+    args: readonly unknown[],
+    source: SignalSource,
+    publish: (progress: Buffer) => void,
+  ) {
+    this.start = start;
     this.args = args;
+    this.source = source;
     this.#publish = publish;
   }
 
@@ -132,7 +101,7 @@ export class TaskScope {
 
   /** The signal that the application sees. */
   get signal(): AbortSignal {
-    this.#signal ??= abortingIn(this, this.attempt.source.signal);
+    this.#signal ??= abortingIn(this, this.source.signal);
     return this.#signal;
   }
 
@@ -150,7 +119,7 @@ export class TaskScope {
   }
 
   report(progress: unknown): Promise<void> {
-    const subject = `the progress of task ${JSON.stringify(this.attempt.name)}`;
+    const subject = `the progress of task ${JSON.stringify(this.start.name)}`;
     const data = Buffer.from(encodeValue(subject, progress));
     if (data.length > MAX_PROGRESS_BYTES) {
       throw argument.invalid(
@@ -185,16 +154,16 @@ class Running implements TaskAttempt {
   readonly #scope: TaskScope;
 
   constructor(scope: TaskScope) {
-    const { attempt } = scope;
+    const { start } = scope;
     const report = (progress: unknown): Promise<void> => scope.report(progress);
-    this.id = attempt.id;
-    this.name = attempt.name;
-    this.attempt = attempt.attempt;
-    this.token = attempt.token;
-    this.metadata = attempt.metadata;
-    this.maxAttempts = attempt.maxAttempts;
-    this.isLastAttempt = attempt.attempt >= attempt.maxAttempts;
-    this.submittedAtMs = attempt.submittedAtMs;
+    this.id = start.id;
+    this.name = start.name;
+    this.attempt = start.attempt;
+    this.token = start.token;
+    this.metadata = { ...start.metadata };
+    this.maxAttempts = start.max_attempts === UNLIMITED_ATTEMPTS ? Infinity : start.max_attempts;
+    this.isLastAttempt = start.attempt >= this.maxAttempts;
+    this.submittedAtMs = start.submitted_at_ms;
     this.report = report;
     this.#scope = scope;
     Object.defineProperty(this, "signal", Running.#SIGNAL);
@@ -205,7 +174,7 @@ class Running implements TaskAttempt {
   }
 
   static privateSignal(task: TaskAttempt): AbortSignal {
-    return #scope in task ? task.#scope.attempt.source.signal : task.signal;
+    return #scope in task ? task.#scope.source.signal : task.signal;
   }
 }
 
@@ -233,10 +202,9 @@ export function runDirectly<Result>(
   handler: () => Result,
 ): Result {
   if (storage.getStore()) return handler();
-  const source = new AbortController();
-  const details = { metadata: {}, maxAttempts: 1, submittedAtMs: Date.now() };
-  const attempt = { id: "", name, attempt: 1, token: 0n, source, ...details };
-  return new TaskScope(attempt, args, () => {}).run(handler);
+  const details = { max_attempts: 1, submitted_at_ms: Date.now() };
+  const start = { id: "", name, attempt: 1, token: 0n, payload: "", ...details };
+  return new TaskScope(start, args, new AbortController(), () => {}).run(handler);
 }
 
 let turn: Promise<void> | undefined;

@@ -5,11 +5,11 @@ import { lost, PinfoldError } from "../error";
 import { cancelled } from "../inbox";
 import { type NativeError, type NativeMemoryQueue, type NativeValue, native } from "../native";
 import { readValue } from "../reader";
-import { settleArguments } from "../recipes/tasks/failure";
+import { reportOf } from "../recipes/tasks/failure";
+import type { Start } from "../start";
 import type { App } from "./app";
 import { type AttemptOutcome, runAttempt } from "./attempt";
 import type { Endpoint } from "./connection";
-import { withDetails } from "./current";
 import { checkId, Job } from "./job";
 import type { CallOptions, JobOptions } from "./options";
 import { putAt } from "./output";
@@ -185,23 +185,18 @@ export class TestQueue implements Endpoint {
     }
     const [, description, payload] = unwrap(caller.start(nowMs(), id));
     if (description === null) return;
-    const details = JSON.parse(description as string);
-    const { attempt } = details;
-    const [token, source] = [BigInt(details.token), new AbortController()];
+    const described = JSON.parse(description as string);
+    const [token, source] = [BigInt(described.token), new AbortController()];
+    const start: Start = { ...described, token, payload: String(payload) };
     const report = (operation: string, ...args: unknown[]): void =>
       void call(caller, operation, [0, id, ...args]);
     const publish = (progress: Buffer): void => report("worker_progress", progress, token);
-    const context = withDetails({ id, name, attempt, token, source }, details);
     this.#running.set(id, source);
     const outcome = await new Promise<AttemptOutcome>((resolve) =>
-      runAttempt(definition, hooks, String(payload), context, publish, resolve),
+      runAttempt(definition, hooks, start, source, publish, resolve),
     );
     if (this.#running.get(id) === source) this.#running.delete(id);
-    if (outcome.type === "done") {
-      report("worker_complete", Buffer.from(outcome.result), token);
-    } else {
-      report("worker_settle", token, ...settleArguments(outcome));
-    }
+    report(...reportOf(outcome, token));
   }
 }
 

@@ -65,6 +65,17 @@ test("a cancellation aborts only its own job", async (t) => {
   await assert.rejects(jobs[1].result(), /cancelled/);
 });
 
+test("a handler that changes its metadata does not change that of the next job", async (t) => {
+  const { app, runTogether } = await createApp(t);
+  const task = app.task("count", () => {
+    currentTask().metadata.seen += "x";
+    return currentTask().metadata.seen;
+  });
+  const jobs = await task.options({ metadata: { seen: "" } }).submitMany([[], [], []]);
+  await runTogether(jobs);
+  assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), ["x", "x", "x"]);
+});
+
 test("a time limit ends only its own job", async (t) => {
   const { client, root, queue } = await createQueue(t);
   const events = new EventEmitter();

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::Client;
-use crate::{AttemptDetails, Item};
+use crate::{AttemptDetails, Item, Start};
 
 impl Client {
     /// Like [`Client::drain`], but returns consecutive assignments together. The binding must call
@@ -12,8 +12,8 @@ impl Client {
         self.0.inbox.drain_with_tasks(max, max)
     }
 
-    /// Returns the details of a job if its handler may be called now.
-    pub fn admit_job(&self, worker: u64, job: &str, token: i64) -> Option<AttemptDetails> {
+    /// Describes the attempt of a job if its handler may be called now.
+    pub fn admit_job(&self, worker: u64, job: &str, token: i64) -> Option<Start> {
         self.check_open().ok()?;
         self.0.inbox.liveness().record_activity();
         self.0.recipes.admit_job(worker, job, token)

@@ -67,16 +67,16 @@ impl MemoryQueue {
         step.map_or(Value::Null, |step| described(&step, step.payload()))
     }
 
-    /// Starts an attempt, and returns its description in JSON and its payload. Returns null if the
-    /// task is no longer ready. The attempt ends with `worker_complete` or `worker_settle`.
+    /// Starts an attempt, and returns its `Start` in JSON and its payload. Returns null if the job
+    /// is no longer ready. The attempt ends with `worker_complete` or `worker_settle`.
     ///
     /// # Errors
     ///
     /// Returns `INVALID_ARGUMENT` if `task` is not an ID.
     pub fn start(&self, now_ms: i64, task: &str) -> Result<Value, Error> {
         let task = task_id(task)?;
-        let attempt = self.at(now_ms, |queue, agenda| queue.start(agenda, &task));
-        Ok(attempt.map_or(Value::Null, |attempt| described(&attempt, attempt.payload.clone())))
+        let started = self.at(now_ms, |queue, agenda| queue.start(agenda, &task));
+        Ok(started.map_or(Value::Null, |(start, payload)| described(&start, payload)))
     }
 
     /// Leaves a task that is ready waiting, with `reason` in its status.

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_recipes::internal::{AppHost, HandlerOutcome, drain_for, wait_for_return};
+use pinfold_recipes::internal::{
+    AppHost, HandlerEnding, HandlerOutcome, Start, drain_for, wait_for_return,
+};
 use pinfold_recipes::{
     AttemptDetails, JobId, ScheduleDefinition, Worker, WorkerOptions, from_json,
 };
@@ -125,8 +127,8 @@ impl Recipes {
         self.inspect_worker(worker, |hosted| hosted.host.details(&(job, token)))?
     }
 
-    /// Returns the details of the job of an `Assigned` event, if the host may run it now.
-    pub(crate) fn admit_job(&self, worker: u64, job: &str, token: i64) -> Option<AttemptDetails> {
+    /// Describes the attempt of an `Assigned` event, if the host may run it now.
+    pub(crate) fn admit_job(&self, worker: u64, job: &str, token: i64) -> Option<Start> {
         let job = task_id(job).ok()?;
         self.inspect_worker(worker, |hosted| hosted.host.admit(&job, token))?
     }
@@ -187,16 +189,7 @@ pub(super) fn outcome(verb: &str, call: &mut RecipeCall) -> Result<HandlerOutcom
     let ((failure, trace), delay_ms) = match verb {
         "complete" => return Ok(HandlerOutcome::Done(call.bytes("result")?)),
         "release" => return Ok(HandlerOutcome::GivenBack),
-        "settle" => match call.text("ending")?.as_str() {
-            "give_back" => return Ok(HandlerOutcome::GivenBack),
-            "forward" => return Ok(HandlerOutcome::Forwarded(task_id(&call.text("reason")?)?)),
-            _ if call.boolean("declined")? => {
-                let fallback =
-                    Some(call.text("fallback")?).filter(|text| !text.is_empty()).map(Into::into);
-                return Ok(HandlerOutcome::Declined { reason: call.text("reason")?, fallback });
-            }
-            _ => (failure(call)?, call.number("delay_ms")?.try_into().ok()),
-        },
+        "settle" => return Ok(from_json::<HandlerEnding>(call.text("ending")?.as_bytes())?.into()),
         "fail" => (failure(call)?, None),
         "retry" => {
             let failure = (call.text("reason")?.into(), call.text("trace")?);
@@ -204,9 +197,8 @@ pub(super) fn outcome(verb: &str, call: &mut RecipeCall) -> Result<HandlerOutcom
         }
         _ => return Err(not_implemented(call)),
     };
-    let error_type = (verb == "settle").then(|| call.text("error_type")).transpose()?;
     let delay = delay_ms.map(Duration::from_millis);
-    Ok(HandlerOutcome::Failed { failure, trace, error_type, delay })
+    Ok(HandlerOutcome::Failed { failure, trace, error_type: None, delay })
 }
 
 /// Returns `true` for the operations of [`Recipes::run_job_report`].

@@ -458,8 +458,13 @@ fn ending_of_a_handler_decides_the_settlement() {
         let assigned = events.find(|event| event.kind == RecipeEventKind::Assigned).unwrap();
         assert_eq!(assigned.attempt, attempt);
         let mut settle = vec![worker.into(), task.as_str().into(), assigned.token.into()];
-        settle.extend([ending, "no such mailbox", ""].map(Argument::from));
-        settle.extend([is_retryable.into(), 0_i64.into()]);
+        let ending = serde_json::json!({
+            "type": ending,
+            "reason": "no such mailbox",
+            "retryable": is_retryable,
+            "delay_ms": 0,
+        });
+        settle.push(ending.to_string().as_str().into());
         call(&client, "worker_settle", settle).unwrap();
     }
 

@@ -24,5 +24,4 @@ mod views;
 mod workflow;
 
 pub use agenda::{Agenda, Step};
-pub use attempts::Attempt;
 pub use queue::MemoryQueue;

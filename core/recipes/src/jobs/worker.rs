@@ -14,6 +14,7 @@ mod recent_results;
 pub(crate) mod returning;
 mod settler;
 pub(crate) mod slots;
+pub(crate) mod start;
 pub(crate) mod table;
 pub(crate) mod worker;
 pub(crate) mod worker_loop;

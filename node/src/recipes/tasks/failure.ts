@@ -41,13 +41,10 @@ recognizeAcrossCopies(FatalError, "FatalError");
 recognizeAcrossCopies(GiveBackError, "GiveBackError");
 recognizeAcrossCopies(RetryError, "RetryError");
 
-/**
- * @internal How a handler ended without a result. The core chooses the settlement from these
- * fields, which are also those of a child's frame.
- */
+/** @internal How a handler ended without a result. This is the core's `HandlerEnding`. */
 export interface Ending {
   readonly type: "failed" | "give_back" | "forward";
-  /** The task whose output the handler has returned. `worker_settle` takes it as the reason. */
+  /** The task whose output the handler has returned. */
   readonly task?: string;
   readonly reason?: string;
   readonly trace?: string;
@@ -116,10 +113,19 @@ export function errorType(error: Error): string {
   return (error.name === "Error" && error.constructor?.name) || error.name;
 }
 
-/** @internal Returns the arguments of `worker_settle` that follow the token. */
-export function settleArguments(ending: Ending): unknown[] {
-  const { type, reason, trace, retryable, delay_ms, declined, error_type } = ending;
-  return [type, reason, trace, retryable, delay_ms, declined, undefined, error_type];
+/** @internal Returns the operation that reports an outcome, and its arguments after the job. */
+export function reportOf(
+  outcome: Buffer | string | Ending,
+  token: bigint,
+): [operation: string, ...args: unknown[]] {
+  return isResult(outcome)
+    ? ["worker_complete", argument.bytes("result", outcome), token]
+    : ["worker_settle", token, JSON.stringify(outcome)];
+}
+
+/** @internal */
+export function isResult(outcome: Buffer | string | Ending): outcome is Buffer | string {
+  return typeof outcome === "string" || Buffer.isBuffer(outcome);
 }
 
 /** @internal Returns a failure without an exception. */

@@ -26,7 +26,6 @@ from .._app.task import AsyncTask, DefinedTask
 from .._client.waiting import waking_loop
 from .._dispatcher import logger
 from .._native import MemoryQueue, Op
-from .._recipes.tasks.failure import ending_of, log_failure
 from ._queue import RecordingQueue, now_ms
 
 
@@ -71,14 +70,14 @@ class EagerQueue(RecordingQueue):
             return
         if (started := caller.start(now_ms(), id)) is None:
             return
-        details, payload = json.loads(started[0]), started[1]
-        token = details["token"]
+        start, payload = json.loads(started[0]), started[1]
+        token = start["token"]
 
         def report(verb: str, *arguments: object) -> None:
             caller.call(now_ms(), Op.recipe(verb, 0, id, *arguments))
 
         running = self._running[id] = RunningTask(
-            id, name, send=lambda data: report("worker_progress", data, token), **details
+            start, lambda data: report("worker_progress", data, token)
         )
         try:
             with using_variables(self._variables):
@@ -89,12 +88,10 @@ class EagerQueue(RecordingQueue):
             # This cancellation is meant for the caller.
             if may_suspend and isinstance(error, asyncio.CancelledError):
                 raise
-            unlisted = running._find_unlisted(error)
-            is_last = running.is_last_attempt or unlisted is not None
-            log_failure(logger, error, running.attempt, is_last, id, "in eager mode")
-            if (ending := ending_of(error, unlisted))["type"] == "failed":
+            ending = attempt.end(running, error, logger, "in eager mode")
+            if ending["type"] == "failed":
                 self.errors[id] = error
-            verb, arguments = "worker_settle", [token, *ending.values()]
+            verb, arguments = "worker_settle", [token, json.dumps(ending)]
         else:
             verb, arguments = "worker_complete", [result, token]
         if self._running.get(id) is running:

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
+use bytes::Bytes;
 use pinfold_client::{Error, ErrorKind};
 use pinfold_system::internal::lock;
 use serde::Serialize;
@@ -17,9 +18,9 @@ use crate::base::payload::check_size_limit;
 use crate::base::session::invalid_argument;
 use crate::jobs::record::{JobId, MAX_PROGRESS};
 use crate::jobs::settle::settlement::Failure;
-use crate::jobs::worker::assignment::Assignment;
 use crate::jobs::worker::details::AttemptDetails;
 use crate::jobs::worker::outcome::HandlerOutcome;
+use crate::jobs::worker::start::Start;
 
 /// One attempt of a job, with the state `S` that all handlers share. Any thread can use a clone.
 pub struct Attempt<S = ()> {
@@ -40,22 +41,22 @@ impl<S> Attempt<S> {
 
     /// Returns the ID of the job.
     pub fn job_id(&self) -> &JobId {
-        &self.run.assignment.task
+        &self.run.start.id
     }
 
     /// Returns the attempt number, starting at 1.
     pub fn number(&self) -> u32 {
-        self.run.assignment.attempt
+        self.run.start.attempt
     }
 
     /// Returns the fencing token, which increases with each assignment. Other jobs can share it.
     pub fn token(&self) -> i64 {
-        self.run.assignment.token
+        self.run.start.token
     }
 
     /// Returns the job's metadata, its limit on attempts and its time of submission.
     pub fn details(&self) -> &AttemptDetails {
-        &self.run.details
+        &self.run.start.details
     }
 
     /// Reports progress, which also counts as a heartbeat. The call does not wait for the servers,
@@ -187,8 +188,8 @@ pub(super) enum Notice {
 /// The state of an attempt that its worker and its handler share.
 pub(super) struct Run {
     pub(super) app: App,
-    pub(super) assignment: Assignment,
-    pub(super) details: AttemptDetails,
+    pub(super) start: Start,
+    pub(super) payload: Bytes,
     pub(super) cancellation: Arc<Cancellation>,
     pub(super) notify: Box<dyn Fn(Notice) + Send + Sync>,
 }

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use pinfold_client::{Error, ErrorCode};
 use pinfold_system::internal::lock;
@@ -26,8 +27,7 @@ use super::protocol::{
     SupervisorMessage, TaskDefinition,
 };
 use crate::base::session::invalid_argument;
-use crate::jobs::worker::assignment::Assignment;
-use crate::jobs::worker::details::AttemptDetails;
+use crate::jobs::worker::start::Start;
 
 /// The socket to the supervisor, if this process has one.
 static CHANNEL: LazyLock<Option<Channel>> = LazyLock::new(|| {
@@ -76,10 +76,10 @@ impl Channel {
 }
 
 /// A run that the supervisor has started, and that waits for its turn.
-struct Start {
+struct WaitingRun {
     run: u64,
-    assignment: Assignment,
-    details: AttemptDetails,
+    start: Start,
+    payload: Bytes,
     deadline: Duration,
     concurrency: usize,
     cancellation: Arc<Cancellation>,
@@ -89,7 +89,7 @@ struct Reader {
     channel: &'static Channel,
     /// The attempts by the number of their run.
     attempts: Attempts<u64>,
-    starts: mpsc::UnboundedSender<Start>,
+    starts: mpsc::UnboundedSender<WaitingRun>,
     is_stopping: Arc<AtomicBool>,
 }
 
@@ -182,35 +182,23 @@ impl Reader {
             match serde_json::from_str(&line?) {
                 Ok(SupervisorMessage::Start {
                     run,
-                    id,
-                    name,
+                    start,
                     payload,
                     raw_payload,
-                    attempt,
-                    token,
                     deadline_ms,
                     concurrency,
-                    details,
                     ..
                 }) => {
-                    let start = Start {
+                    let waiting = WaitingRun {
                         run,
-                        assignment: Assignment {
-                            task: id,
-                            payload: raw_payload
-                                .unwrap_or_else(|| payload.into_owned().into())
-                                .into(),
-                            attempt,
-                            token,
-                            name: name.into_owned(),
-                        },
-                        details,
+                        start,
+                        payload: raw_payload.unwrap_or_else(|| payload.into_owned().into()).into(),
                         deadline: Duration::from_millis(deadline_ms),
                         concurrency,
                         cancellation: self.attempts.insert(run),
                     };
                     // This only fails if the runtime has ended.
-                    drop(self.starts.send(start));
+                    drop(self.starts.send(waiting));
                 }
                 Ok(SupervisorMessage::Cancel { run, .. }) => _ = self.attempts.cancel(&run),
                 Ok(SupervisorMessage::Drain) => self.is_stopping.store(true, Ordering::SeqCst),
@@ -226,22 +214,22 @@ impl Reader {
 
 impl ChildRunner {
     /// Runs the starts in order, and returns once all have been answered.
-    async fn run(self, mut starts: mpsc::UnboundedReceiver<Start>) {
+    async fn run(self, mut starts: mpsc::UnboundedReceiver<WaitingRun>) {
         let mut running = JoinSet::new();
-        while let Some(start) = starts.recv().await {
+        while let Some(waiting) = starts.recv().await {
             while running.try_join_next().is_some() {}
-            while running.len() >= start.concurrency.max(1) {
+            while running.len() >= waiting.concurrency.max(1) {
                 running.join_next().await;
             }
-            running.spawn(self.start(start));
+            running.spawn(self.start(waiting));
         }
         while running.join_next().await.is_some() {}
         self.functions.join().await;
     }
 
     /// Starts the handler of a run. The future completes once the run has been answered.
-    fn start(&self, start: Start) -> impl Future<Output = ()> + use<> {
-        let Start { run, assignment, details, deadline, cancellation, .. } = start;
+    fn start(&self, waiting: WaitingRun) -> impl Future<Output = ()> + use<> {
+        let WaitingRun { run, start, payload, deadline, cancellation, .. } = waiting;
         let channel = self.channel;
         let attempts = self.attempts.clone();
         let app = self.app.clone();
@@ -261,7 +249,7 @@ impl ChildRunner {
             Notice::Progress(progress) => channel.send(&ChildMessage::Progress { run, progress }),
         });
         let started = monotonic_time();
-        let ended = self.functions.start(Run { app, assignment, details, cancellation, notify });
+        let ended = self.functions.start(Run { app, start, payload, cancellation, notify });
         async move {
             let outcome = ended.await;
             channel.send(&ChildMessage::answer(run, outcome, monotonic_time() - started));

@@ -22,9 +22,9 @@ use crate::base::session::invalid_argument;
 use crate::jobs::model::options::TaskOptions;
 use crate::jobs::settle::job_log::JOB_LOG;
 use crate::jobs::settle::settlement::Failure;
-use crate::jobs::worker::assignment::Assignment;
 use crate::jobs::worker::handler::{join_failure, panic_failure};
 use crate::jobs::worker::outcome::HandlerOutcome;
+use crate::jobs::worker::start::Start;
 
 /// How long an asynchronous handler may continue after its cancellation. It is less than the second
 /// after which a supervisor kills the process.
@@ -203,7 +203,7 @@ impl HandlerTable {
     pub(super) fn start(&self, run: Run) -> BoxFuture<'static, HandlerOutcome> {
         let run = Arc::new(run);
         let running = self.running.subscribe();
-        let function = self.by_name.get(&run.assignment.name);
+        let function = self.by_name.get(&run.start.name);
         let started = function.map(|function| function(run.clone(), &self.threads));
         async move {
             let _running = running;
@@ -238,7 +238,7 @@ impl Run {
         if self.cancellation.is_set() {
             return Err(AttemptError(HandlerOutcome::GivenBack));
         }
-        let payload = decode_payload(&self.assignment.payload)
+        let payload = decode_payload(&self.payload)
             .map_err(|error| self.decline(&format!("the payload is not UTF-8: {error}")))?
             .as_bytes();
         // serde would also read a struct from an array.
@@ -257,12 +257,12 @@ impl Run {
 
     /// Returns the span of the handler. If no subscriber wants it, the fields are not evaluated.
     fn span(&self) -> Span {
-        let Assignment { name, task, attempt, .. } = &self.assignment;
-        info_span!(target: JOB_LOG, parent: None, "attempt", task = name, job = %task, attempt)
+        let Start { id, name, attempt, .. } = &self.start;
+        info_span!(target: JOB_LOG, parent: None, "attempt", task = name, job = %id, attempt)
     }
 
     fn decline(&self, problem: &str) -> AttemptError {
-        AttemptError::decline(format!("task {}: {problem}", self.assignment.name))
+        AttemptError::decline(format!("task {}: {problem}", self.start.name))
     }
 
     /// Completes when an asynchronous handler has had its time after a cancellation.
@@ -275,7 +275,7 @@ impl Run {
         if self.cancellation.is_seen() {
             return Ok(HandlerOutcome::GivenBack);
         }
-        let name = &self.assignment.name;
+        let name = &self.start.name;
         let invalid =
             |reason: &str| AttemptError::fatal(format!("task {name}: invalid result: {reason}"));
         let OutputParts { json, inputs } =

@@ -169,8 +169,8 @@ impl LocalRunner {
     async fn run(&self, offer: &Assignment, cancellation: Arc<Cancellation>) {
         let host = &self.host;
         let may_run = |_: &_| host.holds(offer) && !host.must_wait(&offer.task);
-        let held = host.resolved(offer).zip(host.details(offer)).filter(may_run);
-        let Some((assignment, details)) = held else {
+        let held = host.resolved(offer).zip(host.start_of(offer)).filter(may_run);
+        let Some((Assignment { payload, .. }, start)) = held else {
             return drop(Box::pin(host.release(offer)).await);
         };
         if !host.confirm_holds(offer) {
@@ -195,7 +195,7 @@ impl LocalRunner {
             std::future::pending().await
         };
         let app = self.app.clone();
-        let run = Run { app, assignment, details, cancellation, notify };
+        let run = Run { app, start, payload, cancellation, notify };
         let outcome = tokio::select! {
             biased;
             outcome = self.functions.start(run) => outcome,

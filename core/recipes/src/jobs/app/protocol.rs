@@ -18,10 +18,10 @@ use pinfold_client::settings::Settings;
 use serde::{Deserialize, Serialize};
 
 use super::json_text::decode_payload;
+use crate::ScheduleDefinition;
 pub use crate::base::work_child::CHILD_VARIABLE;
-use crate::internal::{AppHost, AttemptTerms, HandlerOutcome};
+use crate::internal::{AppHost, AttemptTerms, HandlerEnding, HandlerOutcome, Start};
 use crate::jobs::model::options::millis;
-use crate::{Assignment, AttemptDetails, JobId, ScheduleDefinition};
 
 /// The descriptor on which a child finds its socket.
 pub const SOCKET_DESCRIPTOR: RawFd = 3;
@@ -104,10 +104,9 @@ impl TaskDefinition {
     }
 }
 
-/// A message from a child. The child answers each start with `Done`, `Forward`, `Failed` or
-/// `GiveBack`.
+/// A message from a child. The child answers each start with `Done` or `Ended`.
 ///
-/// If a handler returns after it has seen its cancellation, the child answers `GiveBack`. A result
+/// If a handler returns after it has seen its cancellation, the child gives its job back. A result
 /// is therefore finished work, even if it follows a `Cancel`.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
@@ -137,36 +136,9 @@ pub enum ChildMessage {
         /// How long the handler ran, in microseconds, if the child has measured it.
         elapsed_us: Option<u64>,
     },
-    /// The handler has returned the output of another job, whose outcome becomes its own.
-    Forward {
-        run: u64,
-        #[serde(with = "task_id")]
-        task: JobId,
-        elapsed_us: Option<u64>,
-    },
-    Failed {
-        run: u64,
-        reason: String,
-        trace: Option<String>,
-        /// The name of the exception's class, or an empty string if there was no exception.
-        /// It is absent if the handler reports only a reason.
-        error_type: Option<String>,
-        retryable: bool,
-        delay_ms: Option<u64>,
-        /// Whether the handler is still running. If so, `GiveBack` follows when it has returned.
-        #[serde(default)]
-        is_running: bool,
-        /// Whether the arguments do not fit the function, so that another worker should try.
-        #[serde(default)]
-        declined: bool,
-        /// The payload with which a declined job continues if no worker accepts its own.
-        fallback: Option<String>,
-        elapsed_us: Option<u64>,
-    },
-    /// The handler has given the job back, has stopped on request, or has not been called.
-    GiveBack {
-        run: u64,
-    },
+    /// This message has the `type` of its ending, so it is parsed and written separately.
+    #[serde(skip)]
+    Ended(Ended),
     /// The child is in a doubtful state, and asks to be replaced after its running jobs.
     Retire {
         /// An error that may have left a running job waiting for ever. It completes the sentence
@@ -187,20 +159,17 @@ pub enum ChildMessage {
     },
 }
 
-mod task_id {
-    use serde::de::Error as _;
-    use serde::{Deserialize, Deserializer, Serializer};
-
-    use crate::JobId;
-
-    pub(super) fn serialize<S: Serializer>(id: &JobId, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(id.as_str())
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(source: D) -> Result<JobId, D::Error> {
-        let name = String::deserialize(source)?;
-        JobId::parse(&name).ok_or_else(|| D::Error::custom(format!("invalid job ID {name:?}")))
-    }
+/// The answer to a start whose handler has no result.
+#[derive(Serialize, Deserialize)]
+pub struct Ended {
+    pub run: u64,
+    #[serde(flatten)]
+    pub ending: HandlerEnding,
+    /// Whether a handler that has failed is still running. If so, the child gives the job back when
+    /// the handler has returned.
+    #[serde(default)]
+    pub is_running: bool,
+    pub elapsed_us: Option<u64>,
 }
 
 /// Removes the middle of a long part of an exception, so that its message stays within the
@@ -226,9 +195,10 @@ impl ChildMessage {
     /// Returns the run that this message answers and its handler's duration, if the child gives it.
     pub fn elapsed(&self) -> Option<(u64, Duration)> {
         match *self {
+            // The handler may not have been called.
+            ChildMessage::Ended(Ended { ending: HandlerEnding::GiveBack, .. }) => None,
             ChildMessage::Done { run, elapsed_us, .. }
-            | ChildMessage::Forward { run, elapsed_us, .. }
-            | ChildMessage::Failed { run, elapsed_us, .. } => {
+            | ChildMessage::Ended(Ended { run, elapsed_us, .. }) => {
                 Some((run, Duration::from_micros(elapsed_us?)))
             }
             _ => None,
@@ -239,37 +209,32 @@ impl ChildMessage {
     pub(super) fn answer(run: u64, outcome: HandlerOutcome, elapsed: Duration) -> ChildMessage {
         let elapsed_us = u64::try_from(elapsed.as_micros()).ok();
         let text = |json: bytes::Bytes| String::from_utf8_lossy(&json).into_owned();
-        match outcome {
+        let ending = match outcome {
             HandlerOutcome::Done(result) => {
-                ChildMessage::Done { run, result: text(result), elapsed_us }
+                return ChildMessage::Done { run, result: text(result), elapsed_us };
             }
-            HandlerOutcome::Forwarded(task) => ChildMessage::Forward { run, task, elapsed_us },
-            HandlerOutcome::GivenBack => ChildMessage::GiveBack { run },
-            HandlerOutcome::Failed { failure, trace, error_type, delay } => ChildMessage::Failed {
-                run,
+            HandlerOutcome::Forwarded(job) => HandlerEnding::Forward { job },
+            HandlerOutcome::GivenBack => HandlerEnding::GiveBack,
+            HandlerOutcome::Failed { failure, trace, error_type, delay } => HandlerEnding::Failed {
                 reason: shorten(failure.reason),
                 trace: Some(shorten(trace)),
                 error_type,
                 retryable: failure.retryable,
                 delay_ms: delay.map(millis),
-                is_running: false,
                 declined: false,
                 fallback: None,
-                elapsed_us,
             },
-            HandlerOutcome::Declined { reason, fallback } => ChildMessage::Failed {
-                run,
+            HandlerOutcome::Declined { reason, fallback } => HandlerEnding::Failed {
                 reason,
                 trace: None,
                 error_type: None,
                 retryable: false,
                 delay_ms: None,
-                is_running: false,
                 declined: true,
                 fallback: fallback.map(text),
-                elapsed_us,
             },
-        }
+        };
+        ChildMessage::Ended(Ended { run, ending, is_running: false, elapsed_us })
     }
 
     pub(super) fn to_line(&self) -> Vec<u8> {
@@ -280,6 +245,7 @@ impl ChildMessage {
                 first["protocol"] = PROTOCOL_VERSION.into();
                 append_line(&first, &mut line);
             }
+            ChildMessage::Ended(ended) => append_line(ended, &mut line),
             _ => append_line(self, &mut line),
         }
         line
@@ -300,7 +266,11 @@ impl ChildMessage {
                  the pinfold program that came with the application's pinfold package"
             ));
         }
-        serde_json::from_slice(line).map_err(|error| format!("sent an invalid message: {error}"))
+        serde_json::from_slice(line).or_else(|error| match serde_json::from_slice(line) {
+            Ok(ended) => Ok(ChildMessage::Ended(ended)),
+            Err(_) if is_first => Err(format!("sent an invalid message: {error}")),
+            Err(other) => Err(format!("sent an invalid message: {error}; as an ending: {other}")),
+        })
     }
 }
 
@@ -310,16 +280,13 @@ impl ChildMessage {
 pub enum SupervisorMessage<'a> {
     Start {
         run: u64,
-        #[serde(with = "task_id")]
-        id: JobId,
-        name: Cow<'a, str>,
+        #[serde(flatten)]
+        start: Start,
         /// The text of the payload, which is empty if there is a `raw_payload`.
         payload: Cow<'a, str>,
         /// The bytes of a payload that is not UTF-8, so that the child's decoder reports the error.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         raw_payload: Option<Vec<u8>>,
-        attempt: u32,
-        token: i64,
         /// Always `true`. Read by 0.1.10, whose children need it to send [`ChildMessage::Started`].
         #[serde(default)]
         confirm: bool,
@@ -332,8 +299,6 @@ pub enum SupervisorMessage<'a> {
         time_limit_ms: Option<u64>,
         #[serde(skip_serializing_if = "Option::is_none")]
         heartbeat_ms: Option<u64>,
-        #[serde(flatten)]
-        details: AttemptDetails,
     },
     Cancel {
         run: u64,
@@ -370,12 +335,11 @@ pub struct FinalFailure {
 impl SupervisorMessage<'_> {
     pub fn start(
         run: u64,
-        task: &Assignment,
-        details: AttemptDetails,
+        start: Start,
+        payload: &[u8],
         terms: AttemptTerms,
         (concurrency, deadline): (usize, Duration),
     ) -> SupervisorMessage<'_> {
-        let Assignment { task, payload, attempt, token, name } = task;
         let (payload, raw_payload) = match decode_payload(payload) {
             Ok(text) => (text, None),
             Err(_) => ("", Some(payload.to_vec())),
@@ -384,18 +348,14 @@ impl SupervisorMessage<'_> {
             [terms.time_limit, terms.heartbeat].map(|limit| limit.map(millis));
         SupervisorMessage::Start {
             run,
-            id: task.clone(),
-            name: name.into(),
+            start,
             payload: payload.into(),
             raw_payload,
-            attempt: *attempt,
-            token: *token,
             confirm: true,
             deadline_ms: millis(deadline),
             concurrency,
             time_limit_ms,
             heartbeat_ms,
-            details,
         }
     }
 

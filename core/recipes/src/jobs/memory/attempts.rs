@@ -1,20 +1,16 @@
 //! Starts and settles the attempts of a queue in memory.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
-use serde::Serialize;
 
 use super::{Agenda, MemoryQueue};
 use crate::base::payload::{MAX_PAYLOAD, check_size_limit, decode};
-use crate::internal::HandlerOutcome;
+use crate::internal::{HandlerOutcome, Start};
 use crate::jobs::read::locate::Location;
-use crate::jobs::record::compact::CompactId;
 use crate::jobs::record::{JobHead, JobId, assigned_head};
 use crate::jobs::settle::payload::Unresolved;
 use crate::jobs::settle::payload::end_of_replaced;
-use crate::jobs::settle::settlement::{AttemptFailure, HeldJob, Misfit, Settlement};
-use crate::{AttemptDetails, Failure, JobProgress};
+use crate::jobs::settle::settlement::{HeldJob, Settlement};
+use crate::{Failure, JobProgress};
 
 /// The ID of the worker that stands for all callers.
 const WORKER: &str = "eager";
@@ -22,27 +18,13 @@ const WORKER: &str = "eager";
 /// The attempt after which a job stays waiting, so that endless retries cannot hang a test.
 const MAX_ATTEMPTS: u32 = 100;
 
-/// An attempt that has started.
-#[derive(Clone, Debug, Serialize)]
-pub struct Attempt {
-    /// The attempt number, starting at 1.
-    pub attempt: u32,
-    /// The fencing token, which increases each time the job is started.
-    pub token: i64,
-    /// The payload, with the results of the job's inputs.
-    #[serde(skip)]
-    pub payload: Bytes,
-    /// The other details that a handler can read.
-    #[serde(flatten)]
-    pub details: AttemptDetails,
-}
-
 impl MemoryQueue {
-    /// Starts an attempt of a job that was reported as ready.
+    /// Starts an attempt of a job that was reported as ready. The payload that it returns has the
+    /// results of the job's inputs.
     ///
     /// Returns `None` if another caller has since changed the job, if a later job has replaced
     /// it, or if it has failed because it cannot receive the results of its inputs.
-    pub fn start(&mut self, agenda: &mut Agenda, job: &JobId) -> Option<Attempt> {
+    pub fn start(&mut self, agenda: &mut Agenda, job: &JobId) -> Option<(Start, Bytes)> {
         if !self.can_start(job) {
             return None;
         }
@@ -51,7 +33,6 @@ impl MemoryQueue {
         let path = self.layout.assignment(WORKER, job);
         self.write(agenda, job, self.creator.assignment_ops(path, &head, &payload));
         let token = self.jobs.get(job)?.token;
-        let details = AttemptDetails::of(&head);
         let holder = self.holder(&head.options.key);
         if head.may_be_replaced() && holder != Some(job) {
             let settlement = end_of_replaced(holder);
@@ -59,7 +40,7 @@ impl MemoryQueue {
             return None;
         }
         match self.with_results(&head, &payload) {
-            Ok(payload) => Some(Attempt { attempt: head.attempt, token, payload, details }),
+            Ok(payload) => Some((Start::of(job, token, &head), payload)),
             Err(Unresolved::Ended(settlement)) => {
                 self.settle(agenda, job, token, &settlement);
                 None
@@ -93,34 +74,18 @@ impl MemoryQueue {
         token: i64,
         outcome: HandlerOutcome,
     ) {
-        let settlement = match outcome {
-            HandlerOutcome::Done(result) => {
+        let mut settlement = outcome.into_settlement();
+        match &mut settlement {
+            Settlement::Done(result) => {
                 let what = format_args!("the result of job {job}");
-                match check_size_limit(what, &result, MAX_PAYLOAD) {
-                    Ok(()) => Settlement::Done(result),
-                    Err(error) => Failure::from_rejection(&error).without_exception(),
+                if let Err(error) = check_size_limit(what, result, MAX_PAYLOAD) {
+                    settlement = Failure::from_rejection(&error).without_exception();
                 }
             }
-            HandlerOutcome::Forwarded(other) => CompactId::of(&other).map_or_else(
-                || Failure::fatal(format!("invalid output {other}")).without_exception(),
-                Settlement::Forwarded,
-            ),
-            HandlerOutcome::Failed { failure, trace, error_type, .. } => {
-                // The next attempt is due at once.
-                let delay_ms = Some(0);
-                Settlement::Failed(AttemptFailure { trace, error_type, delay_ms, ..failure.into() })
-            }
-            HandlerOutcome::GivenBack => Settlement::Declined,
-            // No other worker could accept the original payload.
-            HandlerOutcome::Declined { fallback: Some(payload), .. } => {
-                let declined_by = BTreeMap::new();
-                let payload = Some(payload);
-                Settlement::Unfit(Box::new(Misfit { declined_by, payload, is_delayed: false }))
-            }
-            HandlerOutcome::Declined { reason, fallback: None } => {
-                Failure::fatal(reason).into_settlement(String::new())
-            }
-        };
+            // The next attempt is due at once.
+            Settlement::Failed(failure) => failure.delay_ms = Some(0),
+            _ => {}
+        }
         self.settle(agenda, job, token, &settlement);
     }
 

@@ -28,6 +28,7 @@ use crate::jobs::worker::assignment::{Assignment, FailedAttempt, JobRef, WorkerE
 use crate::jobs::worker::details::AttemptDetails;
 use crate::jobs::worker::held_jobs::HeldJobs;
 use crate::jobs::worker::settler::Settlements;
+use crate::jobs::worker::start::Start;
 use crate::jobs::worker::table::{Handover, JobTable};
 
 /// How long an attempt waits for the handler of an earlier one. A job that hangs must be retried.
@@ -76,13 +77,13 @@ impl HostHandle {
         self.held_jobs.update(JobTable::on_host_response);
     }
 
-    /// Begins a job from [`Handover::Jobs`], and returns its details. Call this just before the
-    /// handler.
+    /// Begins a job from [`Handover::Jobs`], and describes its attempt. Call this just before
+    /// the handler.
     ///
     /// Returns `None` if the worker has lost the job or has taken it back. The handler must not
     /// run then, and no [`WorkerEvent::Revoked`] follows.
-    pub fn admit(&self, job: &JobId, token: i64) -> Option<AttemptDetails> {
-        self.update_in_batch(|table| Some(AttemptDetails::of(&table.admit(job, token)?.head)))
+    pub fn admit(&self, job: &JobId, token: i64) -> Option<Start> {
+        self.update_in_batch(|table| Some(Start::of(job, token, &table.admit(job, token)?.head)))
     }
 
     /// Changes the table for a host, and only wakes the runtime after the last job of a batch.
@@ -198,6 +199,11 @@ impl HostHandle {
     /// Returns the details of a job, or `None` if the worker does not hold it.
     pub fn details(&self, held: &impl JobRef) -> Option<AttemptDetails> {
         self.inspect(held, |held_job, _| AttemptDetails::of(&held_job.head))
+    }
+
+    /// Describes the attempt of a job, or returns `None` if the worker does not hold it.
+    pub fn start_of(&self, held: &impl JobRef) -> Option<Start> {
+        self.inspect(held, |held_job, _| Start::of(&held_job.job, held_job.czxid, &held_job.head))
     }
 
     /// Calls `inspect` with a job that is held and not being settled, and with its session.

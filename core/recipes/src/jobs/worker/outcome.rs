@@ -1,15 +1,19 @@
-//! Chooses the settlement of a job whose handler runs in another language or process.
+//! The ways in which a handler ends, and the settlement that follows from each.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::Error;
+use serde::{Deserialize, Serialize};
 
+use crate::jobs::model::options::millis;
 use crate::jobs::record::JobId;
 use crate::jobs::record::compact::CompactId;
-use crate::jobs::settle::settlement::{AttemptFailure, Failure, Settlement};
+use crate::jobs::settle::settlement::{AttemptFailure, Failure, Misfit, Settlement};
 use crate::jobs::worker::assignment::JobRef;
 use crate::jobs::worker::host::HostHandle;
+use crate::jobs::worker::start::id_as_text;
 
 /// The way in which a handler ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,6 +46,87 @@ pub enum HandlerOutcome {
     },
 }
 
+impl HandlerOutcome {
+    /// Returns the settlement of the job. A declined job must have no other worker left to try.
+    pub(crate) fn into_settlement(self) -> Settlement {
+        match self {
+            HandlerOutcome::Done(result) => Settlement::Done(result),
+            HandlerOutcome::Forwarded(job) => match CompactId::of(&job) {
+                Some(other) => Settlement::Forwarded(other),
+                None => Failure::fatal(format!("invalid output {job}")).without_exception(),
+            },
+            HandlerOutcome::Failed { failure, trace, error_type, delay } => {
+                let delay_ms = delay.filter(|_| failure.retryable).map(millis);
+                Settlement::Failed(AttemptFailure { trace, error_type, delay_ms, ..failure.into() })
+            }
+            HandlerOutcome::GivenBack => Settlement::Declined,
+            HandlerOutcome::Declined { fallback: payload @ Some(_), .. } => {
+                let misfit = Misfit { declined_by: BTreeMap::new(), payload, is_delayed: false };
+                Settlement::Unfit(Box::new(misfit))
+            }
+            HandlerOutcome::Declined { reason, fallback: None } => {
+                Failure::fatal(reason).into_settlement(String::new())
+            }
+        }
+    }
+}
+
+/// The JSON form of a [`HandlerOutcome`] without a result.
+///
+/// The SDKs write it in a child of `pinfold work`, in a worker of their own and in the eager mode.
+/// A result travels by itself, so that only a child's has to be escaped.
+#[derive(Serialize, Deserialize)]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum HandlerEnding {
+    /// The handler has returned the output of another job, whose outcome becomes its own.
+    Forward {
+        /// The ID of that job.
+        #[serde(rename = "task", with = "id_as_text")]
+        job: JobId,
+    },
+    /// The handler has failed, or its job is declined.
+    Failed {
+        /// The reason, for the log and the dead letter.
+        reason: String,
+        /// The stack trace.
+        trace: Option<String>,
+        /// The name of the exception's class, or an empty string if there was no exception. It is
+        /// absent if the handler reports only a reason.
+        error_type: Option<String>,
+        /// Whether another attempt could succeed.
+        retryable: bool,
+        /// The delay that replaces the job's backoff, in milliseconds.
+        delay_ms: Option<u64>,
+        /// Whether the arguments do not fit the task, so that another worker should try.
+        #[serde(default)]
+        declined: bool,
+        /// The payload with which a declined job continues if no worker accepts its own.
+        fallback: Option<String>,
+    },
+    /// The handler has given the job back, has stopped on request, or has not been called.
+    GiveBack,
+}
+
+impl From<HandlerEnding> for HandlerOutcome {
+    fn from(ending: HandlerEnding) -> HandlerOutcome {
+        match ending {
+            HandlerEnding::Forward { job } => HandlerOutcome::Forwarded(job),
+            HandlerEnding::Failed { declined: true, reason, fallback, .. } => {
+                HandlerOutcome::Declined { reason, fallback: fallback.map(Bytes::from) }
+            }
+            HandlerEnding::Failed { reason, trace, error_type, retryable, delay_ms, .. } => {
+                HandlerOutcome::Failed {
+                    failure: Failure { reason, retryable },
+                    trace: trace.unwrap_or_default(),
+                    error_type,
+                    delay: delay_ms.map(Duration::from_millis),
+                }
+            }
+            HandlerEnding::GiveBack => HandlerOutcome::GivenBack,
+        }
+    }
+}
+
 impl HostHandle {
     /// Completes, fails, retries or releases a job, depending on how its handler ended.
     ///
@@ -50,24 +135,10 @@ impl HostHandle {
     pub async fn finish(&self, held: &impl JobRef, outcome: HandlerOutcome) -> Result<(), Error> {
         match outcome {
             HandlerOutcome::Done(result) => self.report(held, result).await,
-            HandlerOutcome::Forwarded(job) => match CompactId::of(&job) {
-                Some(other) => self.settle(held, Settlement::Forwarded(other)).await,
-                None => {
-                    let failure = Failure::fatal(format!("invalid output {job}"));
-                    self.settle(held, failure.without_exception()).await
-                }
-            },
-            HandlerOutcome::Failed { failure, trace, error_type, delay } => {
-                let delay = delay.filter(|_| failure.retryable);
-                let delay_ms =
-                    delay.map(|delay| u64::try_from(delay.as_millis()).unwrap_or(u64::MAX));
-                let failure = AttemptFailure { trace, error_type, delay_ms, ..failure.into() };
-                self.settle(held, Settlement::Failed(failure)).await
-            }
-            HandlerOutcome::GivenBack => self.release(held).await,
             HandlerOutcome::Declined { reason, fallback } => {
                 self.decline(held, reason, fallback).await.map(drop)
             }
+            outcome => self.settle(held, outcome.into_settlement()).await,
         }
     }
 }

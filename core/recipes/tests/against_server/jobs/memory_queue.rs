@@ -254,11 +254,11 @@ impl Queues {
         let job = self.real_ids.job(assignment.task.as_str());
         assert!(self.ready.remove(&job), "#{job} was not ready: {:#?}", self.history);
         let attempt = self.model.start(&mut Agenda::default(), &self.model_ids.0[job]);
-        let attempt = attempt.expect("the model starts the job");
+        let (attempt, payload) = attempt.expect("the model starts the job");
         let text = |payload: &[u8]| String::from_utf8_lossy(payload).into_owned();
         assert_eq!(
             (assignment.attempt, self.real_ids.anonymize(&text(&assignment.payload))),
-            (attempt.attempt, self.model_ids.anonymize(&text(&attempt.payload))),
+            (attempt.attempt, self.model_ids.anonymize(&text(&payload))),
         );
         let running = Running { worker, assignment, model_token: attempt.token };
         self.running.insert(job, running);

@@ -7,6 +7,7 @@ import traceback
 from asyncio import CancelledError
 from collections.abc import Iterator, Sequence
 from pathlib import Path
+from typing import Any
 
 from ..._client.duration import Duration, to_milliseconds
 from ..._vocabulary import ClaimLostError
@@ -15,6 +16,9 @@ _PACKAGE = str(Path(__file__).parents[2])
 
 INTERRUPTIONS = (CancelledError, ClaimLostError)
 """The exceptions with which a worker stops the handler of a task that it has lost."""
+
+Ending = dict[str, Any]
+"""How a handler has ended without a result. The core's ``HandlerEnding`` has the items."""
 
 
 class Fatal(Exception):  # noqa: N818 - the name is an instruction to the worker
@@ -67,10 +71,8 @@ class Retry(Exception):  # noqa: N818 - the name is an instruction to the worker
         return self.reason or f"the handler asked for a retry after {self.delay_ms / 1000:g} s"
 
 
-def ending_of(error: BaseException, unlisted: BaseException | None = None) -> dict[str, object]:
+def ending_of(error: BaseException, unlisted: BaseException | None = None) -> Ending:
     """Describes the exception that a handler raised, from which the core chooses the settlement.
-
-    The items are the fields of a child's frame, and the last arguments of ``worker_settle``.
 
     :param unlisted: The exception for which the task's ``retry_on`` allows no further attempt.
     """

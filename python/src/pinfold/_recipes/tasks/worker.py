@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import threading
 from collections.abc import Callable
 from contextvars import Context, copy_context
@@ -19,7 +20,7 @@ from ...errors import Error
 from ..recipe import Recipe
 from .context import check_self_wait, current_task
 from .coroutines import CoroutineRunner
-from .failure import INTERRUPTIONS, Fatal, GiveBack, ending_of, failure_reason, log_failure
+from .failure import INTERRUPTIONS, Ending, Fatal, GiveBack, ending_of, failure_reason, log_failure
 from .payload import JsonPayload, decoded, encoded
 from .shutdown import SHUTDOWN_GRACE_SECONDS
 
@@ -208,9 +209,13 @@ class Worker(Recipe):
         else:
             logger.warning("task %s could not be reported: %s", assignment.task, error)
 
-    def _find_unlisted(self, assignment: Assignment, error: BaseException) -> BaseException | None:
-        """Returns the exception that rules out another attempt. Only an App's worker has one."""
-        return None
+    def _ending(self, assignment: Assignment, error: BaseException) -> Ending:
+        """Logs the exception of a handler, and describes it for the core."""
+        job, attempt = assignment.task, assignment.attempt
+        limit = self._client._native.max_attempts(self._recipe, job, assignment.token)
+        is_last = limit is not None and attempt >= limit
+        log_failure(logger, error, attempt, is_last, job, f"on worker {self.id}")
+        return ending_of(error)
 
     def _revoked(self, assignment: Assignment) -> None:
         """Cancels the handler of a revoked task, if the handler is a coroutine function."""
@@ -271,12 +276,7 @@ class Assignment(JsonPayload):
         # The worker itself interrupts the handler of a revoked task, which is not a failure.
         if self.reason is not None and isinstance(error, INTERRUPTIONS):
             error = GiveBack()
-        worker = self._worker
-        details = worker._client._native.task_details(worker._recipe, self.task, self.token)
-        unlisted = worker._find_unlisted(self, error)
-        is_last = unlisted is not None or (details is not None and self.attempt >= details[1])
-        log_failure(logger, error, self.attempt, is_last, self.task, f"on worker {worker.id}")
-        return self._op("worker_settle", self.token, *ending_of(error, unlisted).values())
+        return self._op("worker_settle", self.token, json.dumps(self._worker._ending(self, error)))
 
     def __repr__(self) -> str:
         return f"<Assignment of {self.task}, attempt {self.attempt}>"

@@ -41,6 +41,9 @@ impl MessageParser {
 
 #[cfg(test)]
 mod tests {
+    use pinfold_recipes::internal::HandlerOutcome;
+    use pinfold_recipes::{Failure, JobId};
+
     use super::*;
 
     const BATCH: &str = concat!(
@@ -71,6 +74,30 @@ mod tests {
                 parser.parse(&mut input, &mut messages).unwrap();
             }
             assert!(is_whole_batch(&messages) && input.is_empty(), "pieces of {size} bytes");
+        }
+    }
+
+    #[test]
+    fn answer_without_a_result_has_the_type_of_its_ending() {
+        let failed = HandlerOutcome::Failed {
+            failure: Failure::fatal("no"),
+            trace: String::new(),
+            error_type: None,
+            delay: None,
+        };
+        let forwarded = HandlerOutcome::Forwarded(JobId::parse("t-2").unwrap());
+        let declined = HandlerOutcome::Declined { reason: "no".to_owned(), fallback: None };
+        for (fields, outcome) in [
+            (r#""type":"give_back""#, HandlerOutcome::GivenBack),
+            (r#""type":"forward","task":"t-2""#, forwarded),
+            (r#""type":"failed","reason":"no","retryable":false,"delay_ms":null"#, failed),
+            (r#""type":"failed","reason":"no","retryable":false,"declined":true"#, declined),
+        ] {
+            let line = format!(r#"{{"run":7,"elapsed_us":5,{fields}}}"#);
+            let message = ChildMessage::parse(line.as_bytes(), false).unwrap();
+            assert_eq!(message.elapsed().is_none(), outcome == HandlerOutcome::GivenBack);
+            let ChildMessage::Ended(ended) = message else { panic!("{line} is another message") };
+            assert_eq!((ended.run, HandlerOutcome::from(ended.ending)), (7, outcome));
         }
     }
 

@@ -1,8 +1,8 @@
 //! The private operations of a worker.
 
-use crate::api::recipes::claim::{RETRYABLE, TOKEN, TRACE};
-use crate::api::recipes::{RECIPE, ROOT, TASK, arg, opt};
-use crate::api::{Arg, Default, Kind, Operation, Ordering};
+use crate::api::recipes::claim::TOKEN;
+use crate::api::recipes::{RECIPE, ROOT, TASK, arg};
+use crate::api::{Arg, Kind, Operation, Ordering};
 
 const WORKER_ID: Arg =
     arg("id", Kind::Text, "The ID of this worker. If empty, a unique ID is generated.");
@@ -66,33 +66,15 @@ pub(super) static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "worker_settle",
-        doc: "Settles a task whose handler ended without a result.",
+        doc: "Settles a job whose handler ended without a result.",
         args: &[
             RECIPE,
             TASK,
             TOKEN,
-            arg("ending", Kind::Text, "How the handler ended: `failed`, `give_back` or `forward`."),
-            opt(
-                "reason",
+            arg(
+                "ending",
                 Kind::Text,
-                Default::Empty,
-                "The failure, or the returned output's task.",
-            ),
-            TRACE,
-            RETRYABLE,
-            opt(
-                "delay_ms",
-                Kind::I64,
-                Default::Number(-1),
-                "The delay before the next attempt, in milliseconds, or -1 for the task's backoff.",
-            ),
-            opt("declined", Kind::Bool, Default::Bool(false), "Whether the payload did not fit."),
-            opt("fallback", Kind::Text, Default::Empty, "A payload to use if all workers decline."),
-            opt(
-                "error_type",
-                Kind::Text,
-                Default::Empty,
-                "The exception's class, if there was one.",
+                "How the handler ended, as the core's `HandlerEnding` in JSON.",
             ),
         ],
         result: "done",

@@ -17,8 +17,9 @@ use crate::base::payload::max_payload;
 use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::jobs::record::{WorkerHead, worker_head};
-use crate::jobs::settle::settlement::{Failure, HeldJob, Misfit, Settlement};
+use crate::jobs::settle::settlement::{HeldJob, Misfit, Settlement};
 use crate::jobs::worker::assignment::JobRef;
+use crate::jobs::worker::outcome::HandlerOutcome;
 
 /// The maximum size of the list in a job's header, in bytes of JSON. The header must fit into a
 /// znode beside the largest payload, so no further worker is tried beyond this limit.
@@ -54,21 +55,17 @@ impl HostHandle {
         // A fallback contains the results of the job's inputs, so it may be too large to store.
         let room = max_payload(&client).saturating_sub(job.head.options.links.stored_len());
         let fallback = fallback.filter(|payload| !job.has_placeholders() || payload.len() <= room);
-        let (declined_by, payload, is_delayed) = match (search, fallback) {
-            (Ok(Some(all)), _) => (all, None, job.head.history.declined_by.contains_key(&self.id)),
-            (Err(error), _) if !error.is(NoAuth) => {
-                (job.head.history.declined_by.clone(), None, true)
-            }
-            (_, Some(fallback)) => (BTreeMap::new(), Some(fallback), false),
-            (_, None) => {
-                return self
-                    .fail(held, Failure::fatal(reason), String::new())
-                    .await
-                    .map(|()| false);
+        let (declined_by, is_delayed) = match search {
+            Ok(Some(all)) => (all, job.head.history.declined_by.contains_key(&self.id)),
+            Err(error) if !error.is(NoAuth) => (job.head.history.declined_by.clone(), true),
+            _ => {
+                let continues = fallback.is_some();
+                let settlement = HandlerOutcome::Declined { reason, fallback }.into_settlement();
+                return self.settle(held, settlement).await.map(|()| continues);
             }
         };
 
-        let misfit = Misfit { declined_by, payload, is_delayed };
+        let misfit = Misfit { declined_by, payload: None, is_delayed };
         self.settle(held, Settlement::Unfit(Box::new(misfit))).await.map(|()| true)
     }
 }
