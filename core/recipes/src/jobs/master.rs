@@ -8,7 +8,7 @@
 //! *pass*, it asks the backlog for the next *candidate* and looks for a worker, until no worker
 //! with room can take another job. `backlog::selection` has the rule for the order.
 //!
-//! # Vocabulary
+//! # Terms
 //!
 //! Lanes and groups make the cost of a pass independent of the number of jobs and workers:
 //!

@@ -1,4 +1,4 @@
-//! The handle that represents an acquired lock, lease, claim or leadership.
+//! The handle that represents an acquired lock, permit, claim or leadership.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -28,7 +28,7 @@ pub const DISMISSED: &str = "the candidate is stopping";
 /// The reason that the remaining references to a released hold receive.
 pub(super) const RELEASED: &str = "released";
 
-/// An acquired lock, semaphore lease, claim or leadership.
+/// An acquired lock, semaphore permit, claim or leadership.
 ///
 /// The hold lasts until it is released, dropped or lost.
 #[derive(Debug)]

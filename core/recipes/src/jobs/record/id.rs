@@ -57,7 +57,7 @@ impl Hash for JobId {
 
 impl fmt::Debug for JobId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("TaskId").field(&self.name).finish()
+        f.debug_tuple("JobId").field(&self.name).finish()
     }
 }
 
