@@ -6,8 +6,6 @@ this package, and from those of :mod:`.blocking` or :mod:`.asynchronous`, which 
 application's code.
 """
 
-from collections.abc import Awaitable
-
 from .cache import TreeCache
 from .election import LeaderElection, Leadership, Observer, Term
 from .followed import Followed
@@ -41,6 +39,3 @@ __all__ = [
     "TreeCache",
     "Worker",
 ]
-
-# Both clients export this one class, so `help` shows both results.
-Assignment.progress.__annotations__["return"] = Awaitable[None] | None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextvars import Context, copy_context
 from functools import partial
 from typing import Any
@@ -112,14 +112,6 @@ class Worker(Recipe):
             self._named_handlers[name] = handler
         else:
             self.handler = handler
-
-    def pause(self) -> Any:
-        """Stops accepting new tasks until :meth:`resume` is called. Current tasks continue."""
-        return self._client._submit(Op.recipe("worker_pause", self._recipe))
-
-    def resume(self) -> Any:
-        """Resumes accepting new tasks."""
-        return self._client._submit(Op.recipe("worker_resume", self._recipe))
 
     def drain(self, timeout: float | None = None) -> Any:
         """Stops accepting tasks, and waits for the current tasks to finish and the worker to stop.
@@ -252,7 +244,7 @@ class Assignment(JsonPayload):
         holds = worker._client._native.holds_task
         return self.reason is not None or not holds(worker._recipe, self.task, self.token)
 
-    def progress(self, data: bytes) -> Any:
+    def progress(self, data: bytes) -> Awaitable[None] | None:
         """Reports progress with up to 16 KiB of ``data``. The report also counts as a heartbeat.
 
         Frequent reports are coalesced, and only the newest one is written. Raises
@@ -260,7 +252,8 @@ class Assignment(JsonPayload):
         this method on either kind of worker.
         """
         op = self._op("worker_progress", data, self.token)
-        return self._runner.adapt(self._worker._client._submit(op))
+        reported: Awaitable[None] | None = self._runner.adapt(self._worker._client._submit(op))
+        return reported
 
     def _op(self, operation: str, *arguments: Any) -> Op:
         return Op.recipe(operation, self._worker._recipe, self.task, *arguments)
