@@ -126,7 +126,7 @@ fn describe(host: &HostHandle, job: &Assignment, outcome: &HandlerOutcome) -> Ou
         }
         HandlerOutcome::Failed { failure, trace, .. } => ("failed", &*failure.reason, &**trace),
         HandlerOutcome::Declined { reason, .. } => ("declined", &**reason, ""),
-        HandlerOutcome::GivenBack => ("returned", "the handler gave the task back", ""),
+        HandlerOutcome::GivenBack => ("returned", "the handler gave the job back", ""),
     };
     OutcomeReport { outcome: name, reason: reason.to_owned(), trace: trace.to_owned() }
 }

@@ -51,7 +51,7 @@ impl Pool {
         if let Some(work) = &mut child.lost_work {
             work.hasten(kill_at);
         } else {
-            tracing::warn!("a lost task may have left work running; replacing its process");
+            tracing::warn!("a lost job may have left work running; replacing its process");
             child.lost_work = Some(LostWork { kill_at, settlements: Vec::new() });
         }
     }
@@ -68,8 +68,8 @@ impl Pool {
         if now < kill_at {
             self.wake_at = self.wake_at.min(kill_at);
         } else if child.must_end_for_lost_work() {
-            tracing::warn!("a process with a lost task has not exited in time; killing it");
-            self.kill(id, Verdict::Innocent("the process was killed to stop a lost task".into()));
+            tracing::warn!("a process with a lost job has not exited in time; killing it");
+            self.kill(id, Verdict::Innocent("the process was killed to stop a lost job".into()));
         } else if let Some(work) = child.lost_work.take() {
             // The handler that continues may be waiting for one of the lost jobs.
             self.commands.extend(work.settlements);
