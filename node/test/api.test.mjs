@@ -41,12 +41,14 @@ test("every operation of a recipe is offered", () => {
   const sources = files.filter((name) => name.endsWith(".ts") && name !== "vocabulary.ts");
   const text = sources.map((name) => readFileSync(new URL(name, folder), "utf8")).join("");
   const operations = api.recipes.flatMap((recipe) => recipe.operations.map(({ name }) => name));
-  // The App reads dead letters by task through the core. The worker reaches the others through
-  // `worker_serve`, `worker_serve_app` and `worker_settle`. A member uses `partitioner_join`.
+  // The App reads progress and dead letters through its own operations. The worker reaches the
+  // others through `worker_serve`, `worker_serve_app` and `worker_settle`. A member uses
+  // `partitioner_join`.
   assert.deepEqual(
     operations.filter((name) => !text.includes(`"${name}"`)),
     [
       "partitioner_start",
+      "task_queue_last_progress",
       "task_queue_dead_letters_of",
       "schedule_declare",
       "worker_start",

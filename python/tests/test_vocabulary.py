@@ -52,8 +52,8 @@ def test_every_operation_of_a_recipe_is_offered() -> None:
     operations = [one["name"] for recipe in API["recipes"] for one in recipe["operations"]]
     # The worker reaches these through `worker_serve`, `worker_serve_app` and `worker_settle`.
     indirect = ["schedule_declare", "worker_start", "worker_fail", "worker_retry", "worker_release"]
-    # A failed job reads its dead letter with `task_queue_job`, which adds the exception's type.
-    indirect.insert(0, "task_queue_dead_letters_of")
+    # A job reads its progress and its dead letter with `job_progress` and `job_result`.
+    indirect = ["task_queue_last_progress", "task_queue_dead_letters_of", *indirect]
     # A member uses `partitioner_join`, which has more options.
     indirect.insert(0, "partitioner_start")
     assert [name for name in operations if f'"{name}"' not in text] == indirect

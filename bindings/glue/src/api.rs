@@ -66,7 +66,7 @@ pub struct Api {
 impl Api {
     /// Looks up a recipe operation by name, and returns it along with its recipe.
     pub fn recipe(&self, name: &str) -> Option<(&'static Recipe, &'static Operation)> {
-        self.recipes.iter().find_map(|recipe| {
+        [&recipes::app::APP].into_iter().chain(self.recipes).find_map(|recipe| {
             let private = recipes::host::operations(recipe.name);
             let mut operations = recipe.operations.iter().chain(private);
             Some((recipe, operations.find(|operation| operation.name == name)?))
@@ -219,6 +219,9 @@ pub enum Kind {
     AuthList,
     /// The template of an App's task. Only private operations take one.
     Template,
+    /// The handle of an App's job, or its ID if there is no task to check. A submit then creates no
+    /// native object for its jobs. Only private operations take one.
+    Job,
     /// A hold of any client. Only private operations take one.
     Hold,
     /// A `stat` record.
@@ -398,7 +401,7 @@ mod tests {
         const OPPOSITES: [[&str; 2]; 3] =
             [["pause", "resume"], ["set", "remove"], ["add", "remove"]];
         let private = API.recipes.iter().flat_map(|recipe| recipes::host::operations(recipe.name));
-        for operation in all_operations().chain(private) {
+        for operation in all_operations().chain(private).chain(recipes::app::APP.operations) {
             let has_path = operation.args.first().is_some_and(|arg| arg.kind == Kind::Path);
             for [on, off] in OPPOSITES {
                 if has_path

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::{Acl, MultiOp};
 use pinfold_recipes::JobId;
-use pinfold_recipes::internal::{ProvidedHold, Template};
+use pinfold_recipes::internal::{JobHandle, ProvidedHold, Template, parse_job_id};
 use serde_json::{Value as Json, json};
 
 use crate::api::{API, Arg, Default as DefaultValue, Kind, Operation, Recipe};
@@ -41,6 +41,8 @@ pub enum Argument {
     Credentials(Vec<(String, Bytes)>),
     /// The template of an App's task, as [`Template::resolve`] returns it.
     Template(Template),
+    /// The handle of an App's job.
+    Job(JobHandle),
     /// A hold of any client, as [`Client::provided_hold`](crate::Client::provided_hold) returns it.
     Hold(Box<ProvidedHold>),
 }
@@ -93,6 +95,7 @@ impl Argument {
             Kind::AclList => return self.check_type(arg, matches!(self, Self::Acl(_))),
             Kind::AuthList => return self.check_type(arg, matches!(self, Self::Credentials(_))),
             Kind::Template => return self.check_type(arg, matches!(self, Self::Template(_))),
+            Kind::Job => return self.check_type(arg, matches!(self, Self::Job(_) | Self::Text(_))),
             Kind::Hold => return self.check_type(arg, matches!(self, Self::Hold(_))),
             Kind::I32 => (i32::MIN.into(), i32::MAX.into()),
             Kind::U32 => (0, u32::MAX.into()),
@@ -128,6 +131,7 @@ impl Argument {
             Argument::Absent
             | Argument::MultiOps(_)
             | Argument::Template(_)
+            | Argument::Job(_)
             | Argument::Hold(_) => Json::Null,
             Argument::Text(text) => json!(text),
             Argument::Bytes(data) => bytes(data),
@@ -487,6 +491,14 @@ impl RecipeCall {
         }
     }
 
+    pub(crate) fn job(&mut self) -> Result<JobHandle, Error> {
+        match self.take("job") {
+            Argument::Job(job) => Ok(job),
+            Argument::Text(id) => Ok(JobHandle::new(task_id(&id)?, Vec::new())),
+            _ => Err(self.wrong_type("job", "a job")),
+        }
+    }
+
     pub(crate) fn hold(&mut self) -> Result<ProvidedHold, Error> {
         match self.take("hold") {
             Argument::Hold(hold) => Ok(*hold),
@@ -504,9 +516,7 @@ impl RecipeCall {
 
 /// Parses an argument that holds the ID of a task.
 pub(crate) fn task_id(task: &str) -> Result<JobId, Error> {
-    JobId::parse(task).ok_or_else(|| {
-        Error::invalid_argument(format!("invalid job ID {task:?}: it must start with \"t-\""))
-    })
+    parse_job_id(task).map_err(|error| Error::without_code(&error))
 }
 
 /// Converts a retention period in milliseconds to a `Duration`. 0 means forever and returns `None`.

@@ -56,6 +56,14 @@ impl Error {
         Error::new(code::INVALID_ARGUMENT, message)
     }
 
+    /// Converts an error, and leaves the name of its code out of the message, as C does. The
+    /// message is then the same in every language.
+    pub fn without_code(error: &client::Error) -> Error {
+        let mut converted = Error::from(error.clone());
+        converted.message.drain(..error.name().len() + ": ".len());
+        converted
+    }
+
     /// Creates the error for a recipe operation that the caller cancelled.
     pub(crate) fn cancelled() -> Error {
         let message = "the operation was cancelled by the caller";

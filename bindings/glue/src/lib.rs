@@ -20,6 +20,7 @@ pub mod enumeration;
 mod error;
 mod fork;
 mod inbox;
+pub mod jobs;
 mod liveness;
 mod log;
 mod op;

@@ -42,6 +42,7 @@ use futures::FutureExt;
 use futures::future::{BoxFuture, join, join_all, ready};
 use path_cache::PathCache;
 use pinfold_client as core;
+use pinfold_recipes::internal::JobStore;
 use pinfold_recipes::{Counter, LockingQueue, PriorityQueue, TaskQueue};
 use pinfold_system::internal::lock;
 use registry::LostRecipe;
@@ -56,6 +57,7 @@ use works::Work;
 
 use crate::argument::RecipeCall;
 use crate::inbox::Inbox;
+use crate::jobs::AppOperation;
 use crate::{Error, RecipeEvent, RecipeEventKind, Value};
 
 /// The maximum time that a closing client waits for each recipe to shut down.
@@ -228,6 +230,7 @@ impl Recipes {
     fn run(self: &Arc<Self>, ticket: u64, call: RecipeCall) -> BoxFuture<'_, Result<Value, Error>> {
         let verb = call.verb();
         match call.recipe() {
+            "app" => self.run_app(call).boxed(),
             "election" => self.run_election(ticket, verb, call).boxed(),
             "lock" => self.run_lock(ticket, call).boxed(),
             "barrier" => self.run_barrier(ticket, call).boxed(),
@@ -251,10 +254,15 @@ impl Recipes {
             _ => ready(Err(not_implemented(&call))).boxed(),
         }
     }
+
+    async fn run_app(&self, mut call: RecipeCall) -> Result<Value, Error> {
+        let queue = self.task_queue(&mut call)?;
+        AppOperation::parse(&mut call)?.run(&mut JobStore::Servers(&queue)).await
+    }
 }
 
 /// Returns the error for an operation that is in the API table but not implemented. This indicates
 /// a bug in this crate.
-fn not_implemented(call: &RecipeCall) -> Error {
+pub(crate) fn not_implemented(call: &RecipeCall) -> Error {
     Error::panic(format!("recipe operation {} is not implemented", call.operation().name))
 }

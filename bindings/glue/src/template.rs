@@ -9,7 +9,7 @@ use crate::argument::task_id;
 use crate::{Error, Op, RecipeCall};
 
 /// The name of the operation that submits calls.
-pub const SUBMIT: &str = "task_queue_submit_calls";
+pub const SUBMIT: &str = "task_submit";
 
 /// Converts an error about a definition. The SDK embeds the message in one of its own, so the
 /// message omits the code.

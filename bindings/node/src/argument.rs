@@ -9,6 +9,7 @@ use pinfold_glue::enumeration::create_mode;
 use pinfold_glue::{Acl, Argument, Error, Id, MultiOp, ReadOp};
 
 use crate::client::NativeClient;
+use crate::job_handle::NativeJobHandle;
 use crate::template::NativeTemplate;
 
 /// An ACL entry, passed as `[perms, scheme, id]`.
@@ -93,6 +94,12 @@ pub(crate) fn convert_argument(
         Kind::Template => {
             let template = ClassInstance::<NativeTemplate>::from_unknown(value)?;
             Argument::Template(template.inner.resolve())
+        }
+        Kind::Job if value.get_type()? == ValueType::String => {
+            Argument::Text(String::from_unknown(value)?)
+        }
+        Kind::Job => {
+            Argument::Job(ClassInstance::<NativeJobHandle>::from_unknown(value)?.inner.clone())
         }
         Kind::Hold => {
             let (client, hold) = <(ClassInstance<'_, NativeClient>, i64)>::from_unknown(value)?;

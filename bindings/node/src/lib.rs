@@ -14,6 +14,7 @@ mod argument;
 mod client;
 mod error;
 mod item;
+mod job_handle;
 mod jobs;
 mod log;
 mod memory_queue;

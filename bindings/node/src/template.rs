@@ -151,6 +151,6 @@ fn inner(template: Option<&NativeTemplate>) -> Option<Template> {
     template.map(|template| template.inner.clone())
 }
 
-fn throw<T>(result: Result<T, Error>) -> napi::Result<T> {
+pub(crate) fn throw<T>(result: Result<T, Error>) -> napi::Result<T> {
     result.map_err(|error| napi::Error::from_reason(error.message()))
 }

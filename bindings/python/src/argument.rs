@@ -10,6 +10,7 @@ use pyo3::exceptions::{PyOverflowError, PyTypeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyByteArray, PyBytes, PyMapping, PyMemoryView, PyString, PyTuple};
 
+use crate::job_handle::JobHandle;
 use crate::multi;
 use crate::provided_hold::ProvidedHold;
 use crate::template::Template;
@@ -90,6 +91,8 @@ pub(crate) fn convert_argument(arg: &Arg, value: &Bound<'_, PyAny>) -> PyResult<
         }
         Kind::MultiOps => Argument::MultiOps(multi::ops(value)?),
         Kind::Template => Argument::Template(value.cast::<Template>()?.get().0.resolve()),
+        Kind::Job if value.is_instance_of::<PyString>() => Argument::Text(value.extract()?),
+        Kind::Job => Argument::Job(value.cast::<JobHandle>()?.get().0.clone()),
         Kind::Hold => Argument::Hold(Box::new(value.cast::<ProvidedHold>()?.get().0.clone())),
         _ => Argument::Number(value.extract()?),
     })

@@ -15,6 +15,7 @@ mod client;
 mod error;
 mod guarded;
 mod item;
+mod job_handle;
 mod log;
 mod memory_queue;
 mod multi;
@@ -43,6 +44,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<client::Call>()?;
     module.add_class::<client::Client>()?;
     module.add_class::<guarded::Guarded>()?;
+    module.add_class::<job_handle::JobHandle>()?;
     module.add_class::<memory_queue::MemoryQueue>()?;
     module.add_class::<multi::MultiOp>()?;
     module.add_class::<multi::ReadOp>()?;
@@ -56,6 +58,9 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
     module.add_class::<template::Templates>()?;
     module.add_function(wrap_pyfunction!(api_json, module)?)?;
     module.add_function(wrap_pyfunction!(options::describe_options, module)?)?;
+    module.add_function(wrap_pyfunction!(job_handle::check_task_name, module)?)?;
+    module.add_function(wrap_pyfunction!(job_handle::describe_foreign_job, module)?)?;
+    module.add_function(wrap_pyfunction!(job_handle::queue_identity, module)?)?;
     module.add_function(wrap_pyfunction!(log::next_log_record, module)?)?;
     module.add_function(wrap_pyfunction!(log::end_log, module)?)?;
     module.add_function(wrap_pyfunction!(process::discard_output, module)?)?;

@@ -3,7 +3,7 @@ import { optionFields } from "../client";
 import { PinfoldError } from "../error";
 import { observeStopRequests, runUntilSignal } from "../host/signals";
 import { SIGNAL } from "../inbox";
-import type { NativeTemplates, NativeValue } from "../native";
+import { type NativeTemplates, type NativeValue, native } from "../native";
 import type { Hold, WaitOptions } from "../recipes/hold";
 import { GRACE_MS } from "../recipes/tasks/worker";
 import * as record from "../record";
@@ -156,7 +156,6 @@ export interface AppWorker {
 }
 
 const CONCURRENCY = 8;
-const MAX_NAME_BYTES = 255;
 const [PAGE, MAX_PAGE] = [100, 1_000];
 const QUERY_NAMES = { state: 1, task: 1, after: 1, limit: 1, newestFirst: 1, signal: 1 };
 const { renewSession: _renewSession, ...CLIENT_NAMES } = CLIENT_DEFAULTS;
@@ -353,7 +352,9 @@ export class App {
   /** Returns the job with this ID, without contacting the servers. Throws if `id` is malformed. */
   job<Result = unknown>(id: string): Job<Result> {
     const [connection, conversions] = [this.connection, this.#conversions];
-    return connection.testQueue?.job(id, conversions) ?? new Job(connection, id, conversions);
+    return (
+      connection.testQueue?.job(id, conversions) ?? new Job(connection, checkId(id), conversions)
+    );
   }
 
   /**
@@ -368,7 +369,7 @@ export class App {
     const [page, conversions] = [this.#toPage(filter), this.#conversions];
     const decode = (value: NativeValue): JobInfo[] =>
       (value[1] as NativeValue[]).map((job) => toJobInfo(job[1] as string, job[2], conversions));
-    return this.connection.endpoint.request("task_queue_jobs", page, decode, { signal });
+    return this.connection.endpoint.request("app_jobs", page, decode, { signal });
   }
 
   /**
@@ -378,17 +379,17 @@ export class App {
    * limits each sample to about 64 MiB.
    */
   async counts(options?: WaitOptions): Promise<JobCounts> {
-    return this.connection.endpoint.request("task_queue_job_counts", [], toJobCounts, options);
+    return this.connection.endpoint.request("app_counts", [], toJobCounts, options);
   }
 
   /** Stops giving jobs to all workers. Running jobs continue, and new jobs are accepted. */
   pause(options?: WaitOptions): Promise<void> {
-    return this.connection.endpoint.request("task_queue_pause", [], record.done, options);
+    return this.connection.endpoint.request("app_pause", [], record.done, options);
   }
 
   /** Gives jobs to workers again after `pause`. */
   resume(options?: WaitOptions): Promise<void> {
-    return this.connection.endpoint.request("task_queue_resume", [], record.done, options);
+    return this.connection.endpoint.request("app_resume", [], record.done, options);
   }
 
   /**
@@ -430,7 +431,7 @@ export class App {
     const args = [checked("", () => template.native.addedSchedule(schedule))];
     this.#definitions.get(template.name)?.checkCount(timing.args ?? []);
     checked("", () => this.#templates.checkUndeclared(name));
-    return this.connection.endpoint.request("schedule_add_undeclared", args, record.done, {
+    return this.connection.endpoint.request("app_add_schedule", args, record.done, {
       signal,
     });
   }
@@ -441,12 +442,7 @@ export class App {
    */
   async removeSchedule(name: string, options?: WaitOptions): Promise<boolean> {
     const [{ endpoint }, args] = [this.connection, [argument.text("name", name)]];
-    const existed = await endpoint.request(
-      "schedule_remove_undeclared",
-      args,
-      record.truth,
-      options,
-    );
+    const existed = await endpoint.request("app_remove_schedule", args, record.truth, options);
     if (!existed) checked("", () => this.#templates.checkUndeclared(name));
     return existed;
   }
@@ -457,7 +453,7 @@ export class App {
       (value[1] as NativeValue[]).map((it) =>
         toScheduleInfo(it[1] as string, it[2], this.#conversions),
       );
-    return this.connection.endpoint.request("schedule_describe", [], decode, options);
+    return this.connection.endpoint.request("app_schedules", [], decode, options);
   }
 
   /**
@@ -602,7 +598,7 @@ export class App {
 
 /** Validates the name of a task, and returns the words that refer to the task in errors. */
 function checkName(name: string): string {
-  const bytes = Buffer.byteLength(argument.text("the name of a task", name));
-  if (bytes > 0 && bytes <= MAX_NAME_BYTES) return `task ${JSON.stringify(name)}`;
-  throw argument.invalid(`the name of a task must have 1 to ${MAX_NAME_BYTES} bytes, not ${bytes}`);
+  const text = argument.text("the name of a task", name);
+  checked("", () => native.checkTaskName(text));
+  return `task ${JSON.stringify(text)}`;
 }

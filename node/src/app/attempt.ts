@@ -8,7 +8,6 @@ import type { Start } from "../start";
 import { type SignalSource, TaskScope } from "./current";
 import type { Definition } from "./definition";
 import type { Hooks } from "./hooks";
-import { checkOrigin } from "./job";
 import { withReceipts } from "./once";
 import { sourceOf } from "./output";
 import { findUnlisted } from "./retry-on";
@@ -150,7 +149,7 @@ function outcomeOf(definition: Definition, result: unknown): AttemptOutcome {
   const subject = `the result of ${definition.subject}`;
   const { job, kind } = sourceOf(result) ?? {};
   if (job && kind === "output") {
-    checkOrigin(subject, job, connection);
+    job.checkOrigin(subject, connection);
     return { type: "forward", task: job.id };
   }
   const encoded = encodeValue(subject, result, conversions);

@@ -134,9 +134,7 @@ export class Connection {
   /** Returns the servers and the absolute path of the queue, in a form that can be compared. */
   identify(): string {
     const hosts = (this.#testServer ?? this.configured).hosts || process.env.PINFOLD_HOSTS;
-    const [servers = "", ...prefix] = (hosts || "127.0.0.1:2181").split("/");
-    const addresses = servers.replaceAll(" ", "").replaceAll("localhost", "127.0.0.1").split(",");
-    return [addresses.sort(), ...prefix, ...this.root.split("/")].filter(Boolean).join("/");
+    return native.queueIdentity(hosts ?? "", this.root);
   }
 
   hasSameQueue(other: Connection): boolean {

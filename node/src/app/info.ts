@@ -85,7 +85,7 @@ export interface JobQuery extends WaitOptions {
   readonly newestFirst?: boolean | undefined;
 }
 
-/** @internal The arguments of `task_queue_jobs` after the root. */
+/** @internal The arguments of `app_jobs` after the root. */
 export type Page = [state: string, names: string[], after: string, limit: number, newest: boolean];
 
 /** @internal Converts the counts that the core returns. */

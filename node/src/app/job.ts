@@ -1,10 +1,9 @@
 import * as argument from "../argument";
 import { PinfoldError } from "../error";
-import { within } from "../host/timeout";
-import type { NativeValue } from "../native";
+import { type NativeJobHandle, type NativeValue, native } from "../native";
 import type { WaitOptions } from "../recipes/hold";
 import * as record from "../record";
-import type { DeadLetter, RecipeEvent, TaskStatus } from "../vocabulary";
+import type { DeadLetter, TaskStatus } from "../vocabulary";
 import { Connection, type Endpoint } from "./connection";
 import { type JobInfo, toJobInfo, type WorkflowCounts } from "./info";
 import type { JobFailure } from "./job-failure";
@@ -12,6 +11,7 @@ import { refuseWhileLoading } from "./loading";
 import { roundUp } from "./options";
 import { createOutput } from "./output";
 import type { Conversions } from "./serializer";
+import { checked } from "./template";
 import { decodeValue } from "./values";
 
 /** Options for `Job.result`. */
@@ -26,17 +26,14 @@ export interface CancelOptions extends WaitOptions {
   readonly workflow?: boolean | undefined;
 }
 
-/** How long a call that has timed out may take to find out why, in milliseconds. */
-const DIAGNOSIS_MS = 500;
-
 const CANCEL_NAMES = { workflow: 1, signal: 1 };
 
 const fields = (value: NativeValue): unknown[] => value;
 
-/** The fields of the core's description of a job that say why it has failed. */
-type FailedJob = Pick<DeadLetter, "name" | "cause" | "reason" | "trace"> & {
-  readonly id: string;
-  readonly attempts: number;
+/** The core's description of a job that has failed or was cancelled. */
+type FailedJob = Pick<DeadLetter, "cause" | "reason" | "trace"> & {
+  readonly message: string;
+  readonly path: string;
   readonly error_type: string;
 };
 
@@ -51,11 +48,7 @@ export class JobFailedError extends PinfoldError {
   readonly trace: string;
 
   /** @internal */
-  constructor(job: FailedJob, path: string | null) {
-    const { id: task, name, attempts, cause, reason, error_type: errorType, trace } = job;
-    const attempt = Math.max(attempts, 1);
-    const what = cause === "cancelled" ? "was cancelled" : `failed in attempt ${attempt}`;
-    const message = `job ${task}${name && ` (${name})`} ${what}${reason && `: ${reason}`}`;
+  constructor({ message, path, cause, reason, error_type: errorType, trace }: FailedJob) {
     super("TASK_FAILED", message, { path }, { cause });
     this.reason = reason;
     this.errorType = errorType;
@@ -76,8 +69,8 @@ export class Job<Result = unknown> {
   readonly #connection: Endpoint;
   readonly #conversions: Conversions;
   readonly #existed: boolean;
-  /** The name and aliases of the task that the job must belong to, until that is verified. */
-  #uncheckedNames: readonly string[];
+  /** The handle that checks the job's task, if the caller has named one. */
+  readonly #handle: NativeJobHandle | undefined;
   #output: unknown;
   #outcome: unknown;
 
@@ -86,13 +79,13 @@ export class Job<Result = unknown> {
     connection: Endpoint,
     id: string,
     conversions: Conversions,
-    names: readonly string[] = [],
     existed = false,
+    handle?: NativeJobHandle,
   ) {
-    this.id = checkId(id);
+    this.id = id;
     this.#connection = connection;
     this.#conversions = conversions;
-    this.#uncheckedNames = names;
+    this.#handle = handle;
     this.#existed = existed;
   }
 
@@ -141,19 +134,11 @@ export class Job<Result = unknown> {
     if (this.#connection instanceof Connection) refuseWhileLoading("job.result()");
     const given = argument.options("options", options, { timeoutMs: 1, signal: 1 });
     const signal = argument.signal("options.signal", given.signal);
-    if (given.timeoutMs === undefined) return this.#read(signal);
-    const timeoutMs = argument.uint32("options.timeoutMs", roundUp(given.timeoutMs));
-    const finished = await within(timeoutMs, signal, (limited) => this.#read(limited));
-    if (finished) return finished.value;
-    let state = "the servers do not respond";
-    const late = await within(DIAGNOSIS_MS, signal, async (limited) => {
-      const status = await this.status({ signal: limited });
-      state = describe(status);
-      const isFinished = status.state === "done" || status.state === "dead";
-      return isFinished ? { value: await this.#read(limited) } : undefined;
-    });
-    if (late?.value) return late.value.value;
-    throw argument.late(`job ${this.id} did not finish within ${timeoutMs} ms: ${state}`);
+    const limit = roundUp(given.timeoutMs);
+    const timeoutMs = limit === undefined ? -1 : argument.uint32("options.timeoutMs", limit);
+    const [, result, failure] = await this.#request("result", fields, { signal }, timeoutMs);
+    if (failure !== null) throw new JobFailedError(JSON.parse(failure as string));
+    return decodeValue(`the result of job ${this.id}`, String(result), this.#conversions) as Result;
   }
 
   /**
@@ -161,10 +146,7 @@ export class Job<Result = unknown> {
    * with NO_NODE if the job does not exist or has expired.
    */
   async status(options?: WaitOptions): Promise<TaskStatus> {
-    await this.checkTask(options);
-    const status = await this.#request("task_queue_status", record.taskStatus, options);
-    if (status) return status;
-    throw this.#missing();
+    return (await this.#request("status", record.taskStatus, options)) as TaskStatus;
   }
 
   /**
@@ -172,14 +154,9 @@ export class Job<Result = unknown> {
    * Rejects with NO_NODE if the job does not exist or has expired.
    */
   async progress<Progress = unknown>(options?: WaitOptions): Promise<Progress | null> {
-    await this.checkTask(options);
-    const decode = (value: unknown[]): RecipeEvent | null =>
-      value[1] === null ? null : record.recipeEvent(value);
-    const report = await this.#request("task_queue_last_progress", decode, options);
-    const subject = `the progress of job ${this.id}`;
-    if (report) return decodeValue(subject, report.payload.toString()) as Progress;
-    await this.status(options);
-    return null;
+    const [, data] = await this.#request("progress", fields, options);
+    if (data === null) return null;
+    return decodeValue(`the progress of job ${this.id}`, String(data)) as Progress;
   }
 
   /**
@@ -189,16 +166,8 @@ export class Job<Result = unknown> {
   async *watchProgress<Progress = unknown>(
     options?: WaitOptions,
   ): AsyncGenerator<Progress, void, undefined> {
-    await this.checkTask(options);
     for (let after: unknown = ""; ; ) {
-      const [, position, data] = await this.#request(
-        "task_queue_next_progress",
-        fields,
-        options,
-        after,
-      ).catch((error: unknown) =>
-        Promise.reject(hasCode(error, "NO_NODE") ? this.#missing() : error),
-      );
+      const [, position, data] = await this.#request("next_progress", fields, options, after);
       if (position === null) return;
       after = position;
       yield decodeValue(`the progress of job ${this.id}`, String(data)) as Progress;
@@ -210,9 +179,7 @@ export class Job<Result = unknown> {
    * NO_NODE if the job does not exist or has expired.
    */
   async info(options?: WaitOptions): Promise<JobInfo> {
-    await this.checkTask(options);
-    const [, description, payload] = await this.#request("task_queue_job", fields, options);
-    if (description === null) throw this.#missing();
+    const [, description, payload] = await this.#request("info", fields, options);
     return toJobInfo(description as string, payload, this.#conversions);
   }
 
@@ -223,9 +190,7 @@ export class Job<Result = unknown> {
    * This reads each job of the workflow, and does not count those that have been deleted.
    */
   async workflow(options?: WaitOptions): Promise<WorkflowCounts> {
-    await this.checkTask(options);
-    const [, description] = await this.#request("task_queue_workflow", fields, options);
-    if (description === null) throw this.#missing();
+    const [, description] = await this.#request("workflow", fields, options);
     return JSON.parse(description as string);
   }
 
@@ -246,8 +211,8 @@ export class Job<Result = unknown> {
     const given = hasReason ? second : first;
     const { workflow = false, signal } = argument.options("options", given, CANCEL_NAMES);
     const isWorkflow = argument.bool("options.workflow", workflow);
-    const operation = isWorkflow ? "task_queue_cancel_workflow" : "task_queue_cancel";
-    return this.#change(operation, [reason], { signal });
+    const verb = isWorkflow ? "cancel_workflow" : "cancel";
+    return this.#request(verb, record.truth, { signal }, reason);
   }
 
   /**
@@ -263,7 +228,7 @@ export class Job<Result = unknown> {
    * because a job was deleted or would close a cycle.
    */
   retry(options?: WaitOptions): Promise<boolean> {
-    return this.#change("task_queue_retry", [], options);
+    return this.#request("retry", record.truth, options);
   }
 
   /**
@@ -271,111 +236,49 @@ export class Job<Result = unknown> {
    * its inputs, its limits and the end of a pause.
    */
   runNow(options?: WaitOptions): Promise<boolean> {
-    return this.#change("task_queue_run_now", [], options);
+    return this.#request("run_now", record.truth, options);
   }
 
   /** Deletes a finished job and frees its key. Resolves to `false` if the job is unfinished. */
   forget(options?: WaitOptions): Promise<boolean> {
-    return this.#change("task_queue_forget", [], options);
+    return this.#request("forget", record.truth, options);
   }
 
-  /** @internal Returns whether the job's ID is valid in the queue of `connection`. */
-  isIn({ endpoint }: Connection): boolean {
-    return endpoint === this.#connection || endpoint.identify() === this.#connection.identify();
+  /** @internal Throws unless the job's ID is valid in the queue of `connection`. */
+  checkOrigin(subject: string, { endpoint, root }: Connection): void {
+    const own = this.#connection;
+    if (endpoint === own || endpoint.identify() === own.identify()) return;
+    throw argument.invalid(`${subject}: ${native.describeForeignJob(this.id, own.root, root)}`);
   }
 
   /** @internal Whether `checkTask` has yet to verify the job's task. */
   get isUnchecked(): boolean {
-    return this.#uncheckedNames.length > 0;
+    return this.#handle?.isUnchecked() ?? false;
   }
 
   /** @internal Rejects with NO_NODE if the job belongs to another task than the caller named. */
   async checkTask(options: WaitOptions | undefined): Promise<void> {
-    const [names, { root }] = [this.#uncheckedNames, this.#connection];
-    if (names.length === 0) return;
-    const decode = (value: unknown[]): string | null => value[1] as string | null;
-    const name = await this.#request("task_queue_name_of", decode, options);
-    if (name === null) throw this.#missing();
-    if (!names.includes(name)) {
-      // The message does not name the other task, because a web application may pass it on.
-      const task = JSON.stringify(names[0]);
-      throw new PinfoldError("NO_NODE", `job ${this.id} in ${root} is not a job of task ${task}`);
-    }
-    this.#uncheckedNames = [];
-  }
-
-  async #read(signal: AbortSignal | undefined): Promise<Result> {
-    await this.checkTask({ signal });
-    try {
-      const { result } = await this.#request("task_queue_result", record.taskResult, { signal });
-      return decodeValue(
-        `the result of job ${this.id}`,
-        result.toString(),
-        this.#conversions,
-      ) as Result;
-    } catch (error) {
-      if (hasCode(error, "NO_NODE")) throw this.#missing();
-      if (!hasCode(error, "TASK_FAILED")) throw error;
-      // A cancelled job has no dead letter until its handler has ended.
-      const [, description] = await this.#request("task_queue_job", fields, { signal });
-      const job = JSON.parse((description as string | null) ?? "{}");
-      // The job may have been retried or deleted in the meantime.
-      if (job.state !== "failed" && job.state !== "cancelled") throw error;
-      throw new JobFailedError(job, error.path);
-    }
-  }
-
-  /** Runs an operation that only applies to jobs in some states. Resolves to whether it did. */
-  async #change(
-    operation: string,
-    args: unknown[],
-    options: WaitOptions | undefined,
-  ): Promise<boolean> {
-    await this.checkTask(options);
-    if (await this.#request(operation, record.truth, options, ...args)) return true;
-    await this.status(options);
-    return false;
+    if (this.isUnchecked) await this.#request("confirm", record.done, options);
   }
 
   #request<Value>(
-    operation: string,
+    verb: string,
     decode: (value: NativeValue) => Value,
     options: WaitOptions | undefined,
     ...args: unknown[]
   ): Promise<Value> {
-    return this.#connection.request(operation, [this.id, ...args], decode, options);
-  }
-
-  #missing(): PinfoldError {
-    const { root } = this.#connection;
-    const message = `job ${this.id} does not exist in ${root}, or its result has expired`;
-    return new PinfoldError("NO_NODE", message);
+    const job = this.#handle ?? this.id;
+    return this.#connection.request(`job_${verb}`, [job, ...args], decode, options);
   }
 }
 
 /** @internal Returns `id` if it has the form of a job ID. */
 export function checkId(id: string): string {
-  if (/^t-\d+$/.test(argument.text("the job ID", id))) return id;
-  throw argument.invalid(`invalid job ID ${JSON.stringify(id)}: it must be "t-" and digits`);
+  checked("", () => native.checkJobId(argument.text("the job ID", id)));
+  return id;
 }
 
-/** @internal Rejects a job of another queue, whose ID would name an unrelated job in this one. */
-export function checkOrigin(subject: string, job: Job, connection: Connection): void {
-  if (job.isIn(connection)) return;
-  throw argument.invalid(
-    `${subject}: job ${job.id} belongs to another App's queue; a job can only depend on jobs in ` +
-      `${connection.root} on the same servers`,
-  );
-}
-
-function hasCode(error: unknown, codeName: PinfoldError["codeName"]): error is PinfoldError {
-  return error instanceof PinfoldError && error.codeName === codeName;
-}
-
-/** Describes why a job has no result yet. */
-function describe({ state, attempt, worker, reason, waitsFor }: TaskStatus): string {
-  const previous = reason && `; the previous attempt failed: ${reason}`;
-  if (waitsFor) return `it is waiting because ${waitsFor}${previous}`;
-  if (state === "waiting") return `it is waiting for a free worker${previous}`;
-  return `attempt ${attempt} is running on worker ${worker}${previous}`;
+/** @internal Returns the handle of a job that must belong to the task with these names. */
+export function handleOf(id: string, names: readonly string[]): NativeJobHandle {
+  return new native.NativeJobHandle(checkId(id), names);
 }

@@ -89,7 +89,7 @@ export function management<Result>(
     decode: (value: NativeValue) => Value,
     options: WaitOptions | undefined,
   ): Promise<Value> =>
-    connection.endpoint.request(`task_queue_function_${verb}`, [names, ...args], decode, options);
+    connection.endpoint.request(`task_${verb}`, [names, ...args], decode, options);
   const change = async (
     verb: string,
     args: readonly unknown[],

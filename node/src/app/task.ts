@@ -9,7 +9,7 @@ import type { NativeCallReceipts, NativeValue } from "../native";
 import type { Connection } from "./connection";
 import type { Definition } from "./definition";
 import type { Hooks, SubmitListener } from "./hooks";
-import { checkOrigin, Job } from "./job";
+import { handleOf, Job } from "./job";
 import { storeOnce } from "./once";
 import { type CallOptions, checkJobOptions } from "./options";
 import { checkClient, isInSynchronousTransaction, type SqlClient } from "./outbox/driver";
@@ -140,7 +140,7 @@ export function submitter<Args extends unknown[], Result>(
     if (unchecked.length > 0) await checkTasks(connection, unchecked, signal);
     try {
       const jobs = await connection.use((client) => submitBatch(client, batch, signal));
-      return jobs.map(([id, existed]) => new Job(connection, id, conversions, [], existed));
+      return jobs.map(([id, existed]) => new Job(connection, id, conversions, existed));
     } catch (error) {
       return rethrow(error);
     }
@@ -149,7 +149,7 @@ export function submitter<Args extends unknown[], Result>(
     checkHandler(template);
     const awaited = new Set(after);
     for (const { inputs } of batch.calls) for (const { job } of inputs) awaited.add(job);
-    for (const job of awaited) checkOrigin(subject, job, connection);
+    for (const job of awaited) job.checkOrigin(`task ${name}`, connection);
     return awaited;
   };
   const send = async (batch: Batch): Promise<Job<Result>[]> => {
@@ -204,7 +204,7 @@ export function submitter<Args extends unknown[], Result>(
   templates.set(submit, template);
   const job = (id: string): Job<Result> =>
     connection.testQueue?.job(id, conversions, names) ??
-    new Job(connection, id, conversions, names);
+    new Job(connection, id, conversions, false, handleOf(id, names));
   return {
     ...management(route, job),
     name,
@@ -278,7 +278,7 @@ function submitBatch(
 }
 
 /** @internal The operation that submits a batch. */
-export const SUBMIT = "task_queue_submit_calls";
+export const SUBMIT = "task_submit";
 
 /** @internal Returns the arguments of {@link SUBMIT}. */
 export function submitArguments({ template, calls, receipts, isMany }: Batch): unknown[] {

@@ -10,7 +10,7 @@ import type { Start } from "../start";
 import type { App } from "./app";
 import { type AttemptOutcome, runAttempt } from "./attempt";
 import type { Endpoint } from "./connection";
-import { checkId, Job } from "./job";
+import { handleOf, Job } from "./job";
 import type { CallOptions, JobOptions } from "./options";
 import { putAt } from "./output";
 import type { Conversions } from "./serializer";
@@ -41,12 +41,12 @@ interface Submission extends Batch {
 type Step =
   | Stored
   | Dead
-  | { step: "ready"; task: string; name: string }
-  | { step: "submitted"; tasks: string[]; existed: boolean[] };
+  | { step: "ready"; job: string; name: string }
+  | { step: "submitted"; jobs: string[]; existed: boolean[] };
 
 interface Stored {
   step: "stored";
-  task: string;
+  job: string;
   name: string;
   call: number | null;
   metadata: Record<string, string>;
@@ -55,7 +55,7 @@ interface Stored {
 
 interface Dead {
   step: "dead";
-  task: string;
+  job: string;
   name: string;
   cause: string;
   reason: string;
@@ -104,19 +104,12 @@ export class TestQueue implements Endpoint {
     const caller = this.#native.forCaller();
     call(caller, SUBMIT, submitArguments(batch));
     const jobs = await this.#takeSteps(caller, batch);
-    return jobs.map(([id, existed]) => new Job(this, id, conversions, [], existed));
+    return jobs.map(([id, existed]) => new Job(this, id, conversions, existed));
   }
 
   /** Returns a job of this test, which must have one of `names` if they are given. */
-  job<Result>(id: string, conversions: Conversions, names?: readonly string[]): Job<Result> {
-    const [, name] = call(this.#native, "task_queue_name_of", [this.root, checkId(id)]);
-    if (name === null) {
-      throw new PinfoldError("NO_NODE", `job ${id} was not submitted during this test`);
-    }
-    if (names && !names.includes(name as string)) {
-      const task = JSON.stringify(names[0]);
-      throw new PinfoldError("NO_NODE", `job ${id} is not a job of task ${task}`);
-    }
+  job<Result>(id: string, conversions: Conversions, names: readonly string[] = []): Job<Result> {
+    call(this.#native, "job_confirm", [this.root, handleOf(id, names)]);
     return new Job(this, id, conversions);
   }
 
@@ -140,14 +133,14 @@ export class TestQueue implements Endpoint {
       if (step.step === "stored") this.#record(step, String(payload), batch);
       else if (step.step === "dead") this.#onDead(step);
       // Eager jobs may share the caller's transaction, so they must not overlap.
-      else if (step.step === "ready") await this.#run(caller, step.task, step.name);
-      else jobs = step.tasks.map((id, call) => [id, step.existed[call] === true]);
+      else if (step.step === "ready") await this.#run(caller, step.job, step.name);
+      else jobs = step.jobs.map((id, call) => [id, step.existed[call] === true]);
     }
   }
 
   /** Lists a job that has been stored, in place of the one that it has replaced. */
   #record(step: Stored, payload: string, batch: Submission | undefined): void {
-    const { task: id, name, metadata } = step;
+    const { job: id, name, metadata } = step;
     const own = step.call === null ? undefined : batch;
     const pending = new Set(step.pending);
     let data: unknown = JSON.parse(payload);
@@ -168,7 +161,7 @@ export class TestQueue implements Endpoint {
     this.submitted.push(record);
   }
 
-  #onDead({ task: id, name, cause, reason, trace, input }: Dead): void {
+  #onDead({ job: id, name, cause, reason, trace, input }: Dead): void {
     this.#running.get(id)?.abort(lost(reason));
     if (cause === "cancelled" || input !== null) return;
     // A test that never reads the result would otherwise not show why nothing has happened.

@@ -40,6 +40,6 @@ test("the first foreign input is reported, also with a low inFlightLimit", async
   const { id } = await total.submit();
   await assert.rejects(total.submit(outputsOf([...ids, id, "t-0000009999"])), {
     codeName: "NO_NODE",
-    message: new RegExp(`${id} .* is not a job of task "part"`),
+    message: new RegExp(`${id} .* is not a job of task part`),
   });
 });

@@ -38,7 +38,7 @@ async function assertTimesOut(job, timeoutMs, reason) {
   await assert.rejects(result, failing("TIMEOUT"));
   clearTimeout(timer);
   const error = await result.catch((error) => error);
-  if (isOverdue && error.message.includes("the servers do not respond")) return;
+  if (isOverdue && error.message.includes("no server responds")) return;
   assert.match(error.message, reason);
 }
 
@@ -125,7 +125,10 @@ test("a failed job rejects with the handler's reason and stack", async (t) => {
   await app.worker();
   const error = await run(explode.options(options), false).catch((thrown) => thrown);
   assert.ok(error instanceof JobFailedError);
-  assert.match(error.message, /^job t-\d+ \(explode\) failed in attempt 2: RangeError: too far$/);
+  assert.match(
+    error.message,
+    /^job t-\d+ of task explode failed in attempt 2: RangeError: too far$/,
+  );
   assert.deepEqual([error.codeName, error.cause], ["TASK_FAILED", "failed"]);
   assert.match(error.stack, /in the worker: RangeError: too far\n.*remoteFrame/);
   await assert.rejects(run(explode, true), /attempt 1: FatalError: never/);
@@ -170,7 +173,7 @@ test("progress is visible, and cancel and the time limit abort the handler", asy
 test("a timeout says why the job is waiting, and a missing job is reported", async (t) => {
   const app = newApp(t);
   const job = await app.remote("misspelled").submit();
-  await assertTimesOut(job, 10, /within 10 ms: .*no worker is registered/);
+  await assertTimesOut(job, 10, /within 0\.01 s: .*no worker is registered/);
   app.task("other", () => {});
   await app.worker();
   await assertTimesOut(job, 10, /misspelled/);

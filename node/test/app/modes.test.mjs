@@ -89,7 +89,7 @@ test("recording lists the jobs and runs nothing", async (t) => {
     const [{ options: listed, ...call }, ...others] = jobs;
     assert.deepEqual(call, { id: job.id, name: "add", args: [1, 2], metadata });
     assert.deepEqual([listed.delayMs, others], [60_000, []]);
-    assert.throws(() => ship.job(job.id), /is not a job of task "ship"/);
+    assert.throws(() => ship.job(job.id), /is not a job of task ship/);
     await assert.rejects(job.result(), /recording mode runs no jobs/);
     assert.equal(await app.job(job.id).cancel("enough"), true);
     await assert.rejects(job.result(), { cause: "cancelled", reason: "enough" });

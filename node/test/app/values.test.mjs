@@ -142,7 +142,7 @@ test("a task refuses the job of another task", async (t) => {
     await reset.options({ delayMs: HOUR_MS }).submit(),
   ];
   await done.result();
-  const refused = failing("NO_NODE", { message: /is not a job of task "thumbnail"/ });
+  const refused = failing("NO_NODE", { message: /is not a job of task thumbnail/ });
   for (const method of ["result", "status", "progress", "cancel"]) {
     for (const { id } of [done, waiting])
       await assert.rejects(thumbnail.job(id)[method](), refused);
@@ -159,7 +159,7 @@ test("timeouts hold while the server does not respond", async (t) => {
   const uncertain = failing("TIMEOUT", { outcome: "maybe_applied" });
   await assert.rejects(ping.submit(), uncertain);
   await assert.rejects(ping.submitMany([[1], [2]]), uncertain);
-  await assert.rejects(ping.job(job.id).result({ timeoutMs: 200 }), /the servers do not respond/);
+  await assert.rejects(ping.job(job.id).result({ timeoutMs: 200 }), /no server responds/);
   await server.restoreLink();
 });
 

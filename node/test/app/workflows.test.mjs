@@ -112,7 +112,7 @@ inBothModes("a returned output of another task is refused", (app, echo) => {
   const resultOf = async ({ id }) => (await delegate.submit(id)).result();
   return async () => {
     assert.equal(await resultOf(await echo.submit(1)), 1);
-    await assert.rejects(resultOf(await secret.submit()), /is not a job of task "?echo/);
+    await assert.rejects(resultOf(await secret.submit()), /is not a job of task echo/);
   };
 });
 

@@ -13,6 +13,7 @@ __all__ = [
     "Client",
     "FAILURE",
     "Guarded",
+    "JobHandle",
     "LOSS",
     "MemoryQueue",
     "MultiOp",
@@ -31,12 +32,15 @@ __all__ = [
     "WATCH",
     "api_json",
     "check_metadata",
+    "check_task_name",
     "default_id",
+    "describe_foreign_job",
     "describe_options",
     "discard_output",
     "end_log",
     "error_type_of",
     "next_log_record",
+    "queue_identity",
     "watch_outputs",
 ]
 
@@ -51,6 +55,9 @@ LOSS: Final[int]
 
 def api_json() -> str: ...
 def check_metadata(metadata: Mapping[str, str]) -> None: ...
+def check_task_name(name: str) -> None: ...
+def describe_foreign_job(job: str, job_root: str, root: str) -> str: ...
+def queue_identity(hosts: str, root: str) -> str: ...
 def describe_options(options: dict[str, Any], environ: Mapping[str, str]) -> str: ...
 def next_log_record(timeout: float) -> tuple[str, str, str] | None: ...
 def end_log() -> None: ...
@@ -148,6 +155,11 @@ class Template:
     def scheduled_functions(self) -> list[str]: ...
     def declare(self, schedules: str) -> None: ...
     def added_schedule(self, schedule: str) -> str: ...
+
+@final
+class JobHandle:
+    def __new__(cls, id: str, names: Sequence[str] | None = None) -> JobHandle: ...
+    def is_unchecked(self) -> bool: ...
 
 @final
 class CallReceipts:

@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
 from decimal import Decimal
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -33,13 +34,17 @@ def app(hosts: str) -> Iterator[pinfold.App]:
     app.close()
 
 
-@pytest.fixture(autouse=True)
-def wait_for_job_states(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Lets `result` read a job's state after its timeout, however busy the machine is.
+def despite_load(result: Callable[[], T]) -> T:
+    """Calls `result` again if a busy machine has kept it from reading the job's state in time.
 
     test_callers.py tests the limit on that read.
     """
-    monkeypatch.setattr("pinfold._app.job._OVERTIME", 30)
+    while True:
+        try:
+            return result()
+        except TimeoutError as error:
+            if not str(error).endswith(("no server responds", "did not arrive in time")):
+                raise
 
 
 def add(x: int, y: int = 10) -> int:
@@ -56,7 +61,8 @@ def eventually(read: Callable[[], T]) -> T:
 def test_fixture_runs_an_application(pinfold_worker: Callable[[pinfold.App], None]) -> None:
     pinfold_worker(sample_tasks.app)
     job = sample_tasks.double_twice.submit(Price(Decimal("1.5")))
-    assert job.result() == sample_tasks.double_twice.job(job.id).result(0) == Price(Decimal(6))
+    found = sample_tasks.double_twice.job(job.id)
+    assert job.result() == despite_load(lambda: found.result(0)) == Price(Decimal(6))
     assert sample_tasks.app.job(job.id).result() == {"amount": "6.0"}
     assert (job.status().state, job.progress(), job.cancel()) == ("done", None, False)
     job = sample_tasks.describe.submit()
@@ -87,7 +93,7 @@ def test_failure_has_the_remote_reason_and_traceback(app: pinfold.App) -> None:
     with app.worker(), pytest.raises(pinfold.TaskFailedError) as raised:
         (job := divide.submit(1)).result()
     error = raised.value
-    assert str(error) == f"job {job.id} of task divide failed: ZeroDivisionError: division by zero"
+    assert str(error) == f"job {job.id} of task divide failed in attempt 2: {error.reason}"
     assert (error.cause, error.reason) == ("failed", "ZeroDivisionError: division by zero")
     assert "return x / 0" in error.trace
     assert "return x / 0" in str(error.__cause__)
@@ -103,7 +109,7 @@ def test_retry_replaces_the_backoff(app: pinfold.App) -> None:
         job = flaky.submit()
         eventually(lambda: job.status().attempt == 3)
         with pytest.raises(TimeoutError, match=r"not due yet.*attempt failed: Retry: busy"):
-            job.result(timeout=0)
+            despite_load(partial(job.result, timeout=0))
 
 
 def test_plain_worker_accepts_retry(hosts: str) -> None:
@@ -140,7 +146,7 @@ def test_handlers_report_progress_and_see_cancellation(app: pinfold.App) -> None
         for job in (blocking.submit(), suspended.submit()):
             assert eventually(job.progress) == {"step": 2}
             with pytest.raises(TimeoutError, match="attempt 1 is running on worker"):
-                job.result(timeout=0)
+                despite_load(partial(job.result, timeout=0))
             assert job.cancel("enough")
             assert seen.get() is True
             with pytest.raises(pinfold.JobFailedError, match="was cancelled: enough"):
@@ -150,10 +156,10 @@ def test_handlers_report_progress_and_see_cancellation(app: pinfold.App) -> None
 def test_timeout_says_why_the_job_is_waiting(app: pinfold.App) -> None:
     job = app.remote("subtract").submit(1, 2)
     with pytest.raises(pinfold.CallTimeoutError, match=r"0\.01 s: no worker is registered"):
-        job.result(timeout=0.01)
+        despite_load(partial(job.result, timeout=0.01))
     app.task(add)
     with app.worker(), pytest.raises(TimeoutError, match="no worker has the task subtract"):
-        asyncio.run(job.result_async(timeout=0.01))
+        despite_load(lambda: asyncio.run(job.result_async(timeout=0.01)))
 
 
 def test_results_expire(hosts: str) -> None:

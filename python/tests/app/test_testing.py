@@ -84,7 +84,7 @@ def test_eager_job_retries_at_once_and_keeps_its_failure(
         remote = app.remote("other").submit()
     states = [(job.status().state, job.status().attempt) for job in jobs]
     assert states == [("done", 3), ("dead", 3), ("dead", 1), ("waiting", 1)]
-    with pytest.raises(pinfold.JobFailedError, match="failed: ValueError: declined") as failed:
+    with pytest.raises(pinfold.JobFailedError, match="attempt 3: ValueError: declined") as failed:
         jobs[1].result()
     assert failed.value.__cause__ is errors["plain"]
     assert "ValueError: declined" in caplog.text

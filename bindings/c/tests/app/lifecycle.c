@@ -45,7 +45,7 @@ static void test_signal_lets_the_handler_finish(const char *hosts)
     options.need_count = 1;
     pinfold_job_t *job = submit_with(app, "linger", "[]", &options);
     EXPECT_STATUS(PINFOLD_ERR_TIMEOUT, pinfold_job_result(job, 1, NULL));
-    EXPECT_MESSAGE("did not finish within 1ms: no ");
+    EXPECT_MESSAGE("did not finish within 0.001 s: no ");
 
     pthread_t worker;
     EXPECT(pthread_create(&worker, NULL, work, app) == 0);
@@ -119,6 +119,7 @@ static void test_invalid_arguments(const char *hosts)
     EXPECT_MESSAGE("options.reserved is 7");
     EXPECT_STATUS(error, pinfold_app_task(app, "linger", linger, NULL));
     EXPECT_STATUS(error, pinfold_app_task(app, "", linger, NULL));
+    EXPECT_MESSAGE("task name has 0 bytes, but must have 1 to 255");
     EXPECT_STATUS(error, pinfold_app_task(app, "none", NULL, NULL));
     EXPECT_STATUS(error, pinfold_app_work(app, 0));
 
@@ -163,6 +164,32 @@ static void test_invalid_handle(void *handle)
     EXPECT_STATUS(error, pinfold_job_cancel(handle, SOON, NULL));
 }
 
+static void test_spellings_of_one_queue_share_their_jobs(const char *hosts)
+{
+    char repeated[256];
+    snprintf(repeated, sizeof repeated, "%s,%s", hosts, hosts);
+    pinfold_app_t *app = create_app(hosts, "/spelling");
+    pinfold_app_t *same = create_app(repeated, "/spelling");
+    pinfold_app_t *other = create_app(hosts, "/elsewhere");
+    pinfold_job_t *input = submit(app, "linger", "[]");
+    pinfold_json_t *args = parse("[]");
+    EXPECT_OK(pinfold_json_set_output(args, "/0", input));
+    EXPECT_OK(pinfold_app_submit(same, "linger", args, NULL, SOON, NULL));
+    EXPECT_STATUS(PINFOLD_ERR_INVALID_ARGUMENT,
+                  pinfold_app_submit(other, "linger", args, NULL, SOON, NULL));
+    EXPECT_MESSAGE("task linger: job t-0000000000 in /spelling belongs to another App's queue; "
+                   "a job can only depend on jobs in /elsewhere on the same servers");
+
+    EXPECT_OK(pinfold_job_cancel(input, SOON, NULL));
+    EXPECT_STATUS(PINFOLD_ERR_TASK_FAILED, pinfold_job_result(input, SOON, NULL));
+    EXPECT(strcmp(pinfold_last_message(), "job t-0000000000 of task linger was cancelled") == 0);
+    EXPECT_OK(pinfold_json_free(args));
+    EXPECT_OK(pinfold_job_free(input));
+    EXPECT_OK(pinfold_app_free(other));
+    EXPECT_OK(pinfold_app_free(same));
+    EXPECT_OK(pinfold_app_free(app));
+}
+
 int main(int argc, char **argv)
 {
     tally_init(&started);
@@ -172,6 +199,7 @@ int main(int argc, char **argv)
     test_job_cannot_connect_after_its_app_is_freed(hosts);
     test_without_a_server();
     test_invalid_arguments(hosts);
+    test_spellings_of_one_queue_share_their_jobs(hosts);
     test_invalid_handle(NULL);
     test_invalid_handle(last_attempt);
     pinfold_json_t *other_type = pinfold_json_new();

@@ -1,5 +1,6 @@
 //! The list of recipes, and the arguments that several recipes share.
 
+pub(super) mod app;
 mod barrier;
 mod claim;
 mod election;

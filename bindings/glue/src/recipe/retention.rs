@@ -57,7 +57,7 @@ fn count(deleted: u64) -> Value {
     Value::Number(deleted.try_into().unwrap_or(i64::MAX))
 }
 
-pub(super) fn dead_letter(letter: DeadLetter) -> Record {
+fn dead_letter(letter: DeadLetter) -> Record {
     Record::new([
         ("task", Field::Text(letter.job.to_string())),
         ("attempt", Field::Int(letter.attempt)),

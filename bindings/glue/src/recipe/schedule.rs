@@ -1,10 +1,8 @@
 //! Operations on the schedules of a task queue.
 
-use pinfold_recipes::internal::ScheduleInfo;
 use pinfold_recipes::{
     MissedTimes, Overlap, ScheduleDefinition, ScheduleStatus, Schedules, Timing, from_json,
 };
-use serde_json::json;
 
 use super::task_queue::task_options;
 use super::{Recipes, not_implemented};
@@ -24,7 +22,7 @@ impl Recipes {
         mut call: RecipeCall,
     ) -> Result<Value, Error> {
         let schedules = Schedules::new(self.session.clone(), &call.text("root")?);
-        let has_name = !matches!(verb, "list" | "declare" | "add_undeclared" | "describe");
+        let has_name = !matches!(verb, "list" | "declare");
         let name = if has_name { call.text("schedule")? } else { String::new() };
         match verb {
             "declare" => {
@@ -37,11 +35,6 @@ impl Recipes {
                 let definition = definition(name, &mut call)?.overlap(Overlap::Skip);
                 schedules.add(&definition).await?;
             }
-            "add_undeclared" => schedules.add_undeclared(&json_definition(&mut call)?).await?,
-            "remove_undeclared" => {
-                return Ok(Value::Bool(schedules.remove_undeclared(&name).await?));
-            }
-            "describe" => return Ok(descriptions(&schedules.describe().await?)),
             "pause" => schedules.pause(&name).await?,
             "resume" => schedules.resume(&name).await?,
             "remove" => return Ok(Value::Bool(schedules.remove(&name).await?)),
@@ -64,18 +57,6 @@ fn definition(name: String, call: &mut RecipeCall) -> Result<ScheduleDefinition,
     let missed = missed.and_then(|index| MISSED_POLICIES.get(index).copied()).unwrap_or_default();
     let definition = ScheduleDefinition::new(name, timing).missed(missed);
     Ok(definition.payload(call.bytes("payload")?).options(task_options(call)?))
-}
-
-pub(super) fn json_definition(call: &mut RecipeCall) -> Result<ScheduleDefinition, Error> {
-    Ok(from_json(call.text("definition")?.as_bytes())?)
-}
-
-pub(super) fn descriptions(schedules: &[ScheduleInfo]) -> Value {
-    let describe = |schedule: &ScheduleInfo| {
-        let description = Field::Text(json!(schedule).to_string());
-        Record::new([("description", description), ("data", Field::Bytes(schedule.payload()))])
-    };
-    Value::Records(schedules.iter().map(describe).collect())
 }
 
 fn record(status: ScheduleStatus) -> Record {

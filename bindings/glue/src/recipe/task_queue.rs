@@ -1,17 +1,13 @@
 //! Operations for submitting, inspecting and administering the tasks of a task queue.
 
-pub(super) mod functions;
-pub(super) mod jobs;
 mod relay;
-pub(super) mod subscription;
+mod subscription;
 
 use std::sync::Arc;
 
 use bytes::Bytes;
-use pinfold_recipes::internal::inspect::KeyedJob;
 use pinfold_recipes::{
-    Cause, JobId, JobResult, JobStatus, Latency, QueueCounts, QueueMetrics, SubmittedJob,
-    TaskOptions, TaskQueue,
+    Cause, JobId, JobResult, JobStatus, Latency, QueueCounts, QueueMetrics, TaskOptions, TaskQueue,
 };
 use serde::Deserialize;
 use serde::de::value::MapDeserializer;
@@ -22,7 +18,6 @@ use super::{Recipes, not_implemented};
 use crate::api::{API, Kind};
 use crate::argument::{RecipeCall, retention_period, task_id};
 use crate::error::code;
-use crate::template::job_batch;
 use crate::value::{Field, Record};
 use crate::{Error, Value};
 
@@ -47,11 +42,6 @@ impl Recipes {
                     (verb == "submit_many_keyed").then(|| call.strings("keys")).transpose()?;
                 let batch = batch(payloads, keys, &mut call)?;
                 Ok(task_ids(&queue.submit_batch_with(batch).await?))
-            }
-            "submit_calls" => {
-                let queue = self.task_queue(&mut call)?;
-                let tasks = job_batch(&mut call)?.find_or_submit(&queue).await?;
-                Ok(Value::Records(tasks.into_iter().map(submitted_task).collect()))
             }
             "results" => {
                 let results = self.task_queue(&mut call)?.results();
@@ -82,15 +72,6 @@ impl Recipes {
                 let (done, cause) = queue.result_with_cause(&task).await?;
                 result(&root, done, cause)
             }
-            "find" => {
-                let queue = self.task_queue(&mut call)?;
-                let key = call.text("key")?;
-                Ok(KeyedJob::find(&queue, &key).await?.map_or(Value::Null, keyed_task))
-            }
-            "job" | "jobs" | "job_counts" | "next_progress" | "workflow" | "cancel_workflow" => {
-                let queue = self.task_queue(&mut call)?;
-                Box::pin(jobs::run(&queue, verb, call)).await
-            }
             "relay" | "relay_next" | "relay_stop" => {
                 Box::pin(self.run_relay(ticket, verb, call)).await
             }
@@ -113,10 +94,6 @@ impl Recipes {
             "resume_worker" => queue.resume_worker(&call.text("worker")?).await?,
             "drain_worker" => queue.drain_worker(&call.text("worker")?).await?,
             "is_paused" => return Ok(Value::Bool(queue.is_paused().await?)),
-            "name_of" => {
-                let name = queue.name_of(&task_id(&call.text("task")?)?).await?;
-                return Ok(name.map_or(Value::Null, Value::Task));
-            }
             "status" => {
                 let found = queue.status(&task_id(&call.text("task")?)?).await?;
                 return Ok(found.map_or(Value::Null, |found| Value::Record(status(found))));
@@ -128,16 +105,9 @@ impl Recipes {
                 retention_period(call.milliseconds("keep_results_ms")?),
                 retention_period(call.milliseconds("keep_failed_ms")?),
             ),
-            "retry" => return Ok(Value::Bool(queue.retry(&task_id(&call.text("task")?)?).await?)),
-            "run_now" => {
-                return Ok(Value::Bool(queue.run_now(&task_id(&call.text("task")?)?).await?));
-            }
             "cancel" => {
                 let task = task_id(&call.text("task")?)?;
                 return Ok(Value::Bool(queue.cancel(&task, &call.text("reason")?).await?));
-            }
-            _ if verb.starts_with("function_") => {
-                return Box::pin(functions::run(&queue, call)).await;
             }
             _ => return Err(not_implemented(&call)),
         }
@@ -178,7 +148,7 @@ fn batch(
     Ok(payloads.into_iter().zip(keys.into_iter().map(keyed)).collect())
 }
 
-pub(super) fn result(root: &str, done: JobResult, cause: Option<Cause>) -> Result<Value, Error> {
+fn result(root: &str, done: JobResult, cause: Option<Cause>) -> Result<Value, Error> {
     let task = done.job.to_string();
     match done.result {
         Ok(result) => Ok(Value::Record(Record::new([
@@ -195,17 +165,7 @@ pub(super) fn result(root: &str, done: JobResult, cause: Option<Cause>) -> Resul
     }
 }
 
-fn submitted_task(SubmittedJob { id, existed, .. }: SubmittedJob) -> Record {
-    Record::new([("task", Field::Text(id.to_string())), ("existed", Field::Bool(existed))])
-}
-
-pub(super) fn keyed_task(task: KeyedJob) -> Value {
-    let description = serde_json::json!(task).to_string();
-    let fields = [("description", Field::Text(description)), ("data", Field::Bytes(task.data))];
-    Value::Record(Record::new(fields))
-}
-
-pub(super) fn status(status: JobStatus) -> Record {
+pub(crate) fn status(status: JobStatus) -> Record {
     let JobStatus { job: task, state, attempt, worker, setback, waits_for } = status;
     let (cause, reason) =
         setback.map(|(cause, reason)| (cause.as_str(), reason)).unwrap_or_default();

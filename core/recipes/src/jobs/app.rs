@@ -31,17 +31,21 @@ mod attempt;
 mod binary;
 mod builder;
 mod child;
+pub(crate) mod failed_job;
 mod finite;
+pub(crate) mod handle;
 mod handlers;
 pub(crate) mod host;
 mod job;
 mod json_text;
 mod local;
+pub(crate) mod origin;
 mod output;
 #[doc(hidden)]
 pub mod protocol;
 mod providing;
 mod settings;
+pub(crate) mod store;
 mod task;
 pub(crate) mod template;
 mod threads;
@@ -62,21 +66,24 @@ use tokio::time::timeout;
 pub use self::attempt::{Attempt, AttemptError};
 pub use self::binary::Binary;
 pub use self::builder::AppBuilder;
+use self::handle::{JobHandle, parse_job_id};
 pub use self::handlers::Handlers;
 pub use self::job::{Job, JobInfo};
+use self::origin::queue_identity;
 pub use self::output::Output;
 use self::output::OutputParts;
 use self::protocol::AppDefinition;
 use self::providing::Workers;
 #[doc(hidden)]
 pub use self::settings::ClientSettings;
+use self::store::JobStore;
 pub use self::task::{Arguments, Parameters, Task};
 use crate::base::session::invalid_argument;
 pub use crate::jobs::model::options::TaskOptions;
+use crate::jobs::model::options::check_name;
 pub use crate::jobs::model::state::JobState;
 use crate::jobs::queue::TaskQueue;
 use crate::jobs::queue::batch::JobBatch;
-use crate::jobs::record::JobId;
 use crate::jobs::submit::submission::SubmittedJob;
 
 /// The largest number of jobs that one worker runs at once.
@@ -189,6 +196,7 @@ impl App {
         name: &str,
         calls: Vec<(Output<Value>, TaskOptions)>,
     ) -> Result<Vec<Job<Value>>, Error> {
+        check_name(name)?;
         let jobs =
             calls.into_iter().map(|(arguments, options)| self.prepare(name, arguments, options));
         let batch = JobBatch::new(jobs.collect::<Result<_, _>>()?)?;
@@ -224,24 +232,16 @@ impl App {
     /// Returns `INVALID_ARGUMENT` if the ID is malformed, and `NO_NODE` if the job does not exist
     /// or belongs to another task. Also fails if no server responds.
     pub async fn job<P, R>(&self, task: Task<P, R>, id: &str) -> Result<Job<R>, Error> {
-        let job = self.any_job(id)?;
-        match self.queue()?.name_of(job.id()).boxed().await? {
-            Some(name) if name == task.name() => Ok(job.cast()),
-            // The message does not name the other task, because a web application may pass it on.
-            Some(_) => Err(Error::new(
-                ErrorCode::NoNode,
-                format!("job {id} is not a job of task {}", task.name()),
-            )),
-            None => Err(job.missing()),
-        }
+        let id = parse_job_id(id)?;
+        let handle = JobHandle::new(id.clone(), vec![task.name().to_owned()]);
+        handle.confirm(&mut self.store()?).boxed().await?;
+        Ok(Job::untyped(self.clone(), SubmittedJob::created(id)).cast())
     }
 
     /// Returns the job with this ID, without checking that it exists.
     #[doc(hidden)]
     pub fn any_job(&self, id: &str) -> Result<Job<Value>, Error> {
-        let invalid = || format!("invalid job ID {id:?}: IDs have the form t-0000000001");
-        let id = JobId::parse(id).ok_or_else(|| invalid_argument(invalid()))?;
-        Ok(Job::untyped(self.clone(), SubmittedJob::created(id)))
+        Ok(Job::untyped(self.clone(), SubmittedJob::created(parse_job_id(id)?)))
     }
 
     /// Runs jobs like [`App::work_until`], until the process receives SIGTERM or SIGINT. A second
@@ -359,7 +359,12 @@ impl App {
 
     /// Returns `true` if a job ID means the same in both applications.
     fn has_queue_of(&self, other: &App) -> bool {
-        self.root() == other.root() && self.0.client_builder.hosts == other.0.client_builder.hosts
+        let identity = |app: &App| queue_identity(&app.0.client_builder.hosts, app.root());
+        Arc::ptr_eq(&self.0, &other.0) || identity(self) == identity(other)
+    }
+
+    fn store(&self) -> Result<JobStore<'_>, Error> {
+        self.queue().map(JobStore::Servers)
     }
 
     fn queue(&self) -> Result<&TaskQueue, Error> {

@@ -40,7 +40,7 @@ use crate::jobs::model::state::JobState;
 use crate::jobs::model::view::JobStatus;
 use crate::jobs::model::waiting::WaitReason;
 use crate::jobs::queue::progress::{JobProgress, Progress, read_progress};
-use crate::jobs::queue::results::{JobResult, Results, parse_result, read_result};
+use crate::jobs::queue::results::{JobResult, Results, parse_result, read_record};
 use crate::jobs::read::clock::{now, read_server_time, refresh_server_time};
 use crate::jobs::read::locate::{Location, locate, locate_header};
 use crate::jobs::read::metrics::{
@@ -318,6 +318,12 @@ impl TaskQueue {
         &self,
         job: &JobId,
     ) -> Result<(JobResult, Option<Cause>), Error> {
+        let (kind, record) = self.final_record(job).await?;
+        Ok(parse_result(job.clone(), kind, &record))
+    }
+
+    /// Waits for a job like [`TaskQueue::result`], and returns its result or dead letter undecoded.
+    pub(crate) async fn final_record(&self, job: &JobId) -> Result<(RecordKind, Bytes), Error> {
         let QueueInner { client, layout, waiters, .. } = &*self.inner();
         let mut client = client.clone();
         let mut backoff = Backoff::new();
@@ -329,15 +335,15 @@ impl TaskQueue {
                 // The first poll sets the watches, which then share a round trip with the read.
                 // They would be wasted on a job that has finished.
                 let early = if take(&mut is_new) { poll_immediate(&mut wait).await } else { None };
-                match (read_result(&client, layout, job, expected).await, early) {
-                    (Ok(Some(finished)), _) => return Ok(finished),
+                match (read_record(&client, layout, job, expected).await, early) {
+                    (Ok(Some(record)), _) => return Ok((expected, record)),
                     (Ok(None), Some(waited)) => waited,
                     (Ok(None), None) => wait.await,
                     (Err(error), _) => Err(error),
                 }
             };
             match waited {
-                Ok((kind, Some(record))) => return Ok(parse_result(job.clone(), kind, &record)),
+                Ok((kind, Some(record))) => return Ok((kind, record)),
                 Ok((kind, None)) => expected = kind,
                 Err(error) => backoff.retry_in_any_session(&mut client, error).await?,
             }

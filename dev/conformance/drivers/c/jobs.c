@@ -316,9 +316,10 @@ static pinfold_status_t submit_many(const pinfold_json_t *command, pinfold_json_
     return pinfold_json_free(ids);
 }
 
-static pinfold_status_t call_job(const char *op, const pinfold_job_t *job, const char *state,
-                                 pinfold_json_t *reply)
+static pinfold_status_t call_job(const char *op, const pinfold_job_t *job,
+                                 const pinfold_json_t *command, pinfold_json_t *reply)
 {
+    const char *state = pinfold_json_text(command, "/args/state", NULL);
     pinfold_json_t *value = NULL;
     if (strcmp(op, "cancel") == 0) {
         int32_t changed;
@@ -326,7 +327,8 @@ static pinfold_status_t call_job(const char *op, const pinfold_job_t *job, const
         return pinfold_json_set_truth(reply, "/ok/changed", changed);
     }
     if (strcmp(op, "result") == 0) {
-        TRY(pinfold_job_result(job, PINFOLD_FOREVER, &value));
+        const int64_t timeout_ms = integer(command, "/args/with/timeout_ms", PINFOLD_FOREVER);
+        TRY(pinfold_job_result(job, timeout_ms, &value));
         pinfold_json_set_copy(reply, "/ok/value", value, "");
         return pinfold_json_free(value);
     }
@@ -359,7 +361,7 @@ static pinfold_status_t call(const pinfold_json_t *command, pinfold_json_t *repl
     }
     pinfold_job_t *job;
     TRY(pinfold_app_job(app, pinfold_json_text(command, "/args/job", NULL), &job));
-    TRY(call_job(op, job, pinfold_json_text(command, "/args/state", NULL), reply));
+    TRY(call_job(op, job, command, reply));
     return pinfold_job_free(job);
 }
 

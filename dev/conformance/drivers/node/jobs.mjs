@@ -178,7 +178,7 @@ async function open(opened, { grace_ms: graceMs, ...options } = {}) {
       for (const job of jobs) submitted.set(job.id, job);
       return { ids: jobs.map((job) => job.id), existed: jobs.map((job) => job.existed) };
     },
-    result: async (args) => ({ value: await jobOf(args).result() }),
+    result: async (args) => ({ value: await jobOf(args).result(named(args.with)) }),
     async info(args) {
       for (; ; await setTimeout(10)) {
         const info = await jobOf(args).info();

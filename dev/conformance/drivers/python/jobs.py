@@ -247,7 +247,7 @@ class Session:
         method = getattr(self.job(args), op)
         match op:
             case "result":
-                return {"value": method()}
+                return {"value": method(**keywords(args.get("with", {})))}
             case "info":
                 while (info := method()).state != args.get("state", info.state):
                     time.sleep(0.01)

@@ -117,7 +117,11 @@ impl Session {
                 let ids: Vec<_> = jobs.iter().map(|job| job.id().as_str()).collect();
                 return Ok(json!({ "ids": ids }));
             }
-            "result" => return Ok(json!({ "value": self.job(&args["job"])?.result().await? })),
+            "result" => {
+                let limit = args["with"]["timeout_ms"].as_u64();
+                let limit = limit.map_or(Duration::MAX, Duration::from_millis);
+                return Ok(json!({ "value": self.job(&args["job"])?.result_within(limit).await? }));
+            }
             "cancel" => return Ok(json!({ "changed": self.job(&args["job"])?.cancel().await? })),
             "info" => loop {
                 let info = json!(self.job(&args["job"])?.info().await?);

@@ -132,7 +132,7 @@ export class Outboxes {
   }
 
   /**
-   * Inserts a row after `check`, given the arguments of `task_queue_submit_calls`. With a
+   * Inserts a row after `check`, given the arguments of `task_submit`. With a
    * synchronous driver, this happens during the call, and an error is thrown.
    */
   insert(client: SqlClient, submission: unknown[]): unknown {

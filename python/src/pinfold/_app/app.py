@@ -306,7 +306,7 @@ class App(Scheduling):
         signature = Signature(f"of job {id}", any_call, self._serializer)
         if self._test_queue is not None:
             return self._test_queue.job(id, signature)
-        return Job(self._connection, self.root, id, signature)
+        return Job(self._connection, self.root, id, signature, names=())
 
     @checks_option_names
     def work(

@@ -18,7 +18,7 @@ from .._client.environment import Redirection, current_redirection
 from .._client.limit import LATE, seconds
 from .._client.table import ClientOptions
 from .._client.waiting import wake_loop_while
-from .._native import Op, describe_options
+from .._native import Op, describe_options, queue_identity
 from .._option_names import unknown_option
 from .._vocabulary import IN_FLIGHT_LIMIT, CallTimeoutError, CancelledError, SessionExpiredError
 from ..client import Client
@@ -130,13 +130,11 @@ class Connection:
         """Returns the servers and the client options, in the form that ``pinfold work`` reads."""
         return dict(json.loads(describe_options(*self._settings(redirection))))
 
-    def identify(self, root: str) -> tuple[frozenset[str], str]:
-        """Returns the servers and the absolute path of a queue."""
+    def identify(self, root: str) -> str:
+        """Returns a text that is equal for all connections with the same queue at ``root``."""
         options, variables = self._settings(self.redirection)
         hosts = self.test_hosts or options["hosts"] or variables.get("PINFOLD_HOSTS")
-        servers, slash, prefix = (hosts or "127.0.0.1:2181").partition("/")
-        addresses = servers.replace(" ", "").replace("localhost", "127.0.0.1").split(",")
-        return frozenset(addresses), f"{slash}{prefix}".rstrip("/") + root.rstrip("/")
+        return queue_identity(hosts or "", root)
 
     def client(self) -> Client:
         """Returns this process's client. Does not wait for the connection."""

@@ -3,28 +3,15 @@
 from __future__ import annotations
 
 import json
-import re
 from collections.abc import AsyncIterator, Iterator
-from contextlib import suppress
 from functools import cached_property
 from typing import Any, Generic, TypeAlias, TypeVar, cast
 
 from .._client.duration import Duration, to_seconds
-from .._client.limit import seconds
-from .._native import Op
-from .._router import recipe_event
-from .._vocabulary import (
-    CallTimeoutError,
-    ConnectionLossError,
-    InvalidArgumentError,
-    NoNodeError,
-    SessionExpiredError,
-    TaskFailedError,
-    TaskResult,
-    TaskStatus,
-)
-from ..errors import Error
-from .connection import Call, Endpoint, TimedCall, complete, in_any_session, within
+from .._client.limit import milliseconds
+from .._native import JobHandle, Op
+from .._vocabulary import TaskFailedError, TaskStatus
+from .connection import Call, Connection, Endpoint, TimedCall, complete, in_any_session, within
 from .importing import refuse_during_import
 from .job_info import ERROR_TYPE, JobFailure, JobInfo, WorkflowCounts, to_job_info
 from .json_form.output import Output
@@ -35,10 +22,6 @@ R_co = TypeVar("R_co", covariant=True)
 
 JsonData: TypeAlias = Any
 """Decoded JSON whose shape no annotation declares, as ``json.loads`` returns it."""
-
-_ID = re.compile("t-[0-9]+")
-_OVERTIME = 0.5
-"""How long ``result`` may exceed its timeout to find out why the job is unfinished, in seconds."""
 
 
 class JobFailedError(TaskFailedError):
@@ -58,8 +41,7 @@ class WorkerTraceback(Exception):  # noqa: N818 - it is never raised
 
 def check_id(id: str) -> str:
     """Returns ``id`` if it has the form of a job ID."""
-    if not isinstance(id, str) or not _ID.fullmatch(id):
-        raise InvalidArgumentError(f"invalid job ID {id!r}: IDs have the form t-0000000001")
+    JobHandle(id)
     return id
 
 
@@ -77,13 +59,12 @@ class Job(Generic[R_co]):
         root: str,
         id: str,
         signature: Signature,
-        names: tuple[str, ...] = (),
+        names: tuple[str, ...] | None = None,
         existed: bool = False,
     ) -> None:
         self._connection, self._root, self._signature = connection, root, signature
-        # The name and aliases of the task that the job must belong to, until that is verified.
-        self._unchecked_names = names
-        id = check_id(id)
+        # Without names, the ID comes from a submit, and there is nothing to check.
+        self._handle = None if names is None else JobHandle(id, names)
         self.id = id
         """The ID of the job. :meth:`App.job` finds the job by this ID, in any process.
 
@@ -266,93 +247,47 @@ class Job(Generic[R_co]):
         """Identifies the queue in which the job's ID is valid."""
         return self._connection.identify(self._root)
 
+    @property
+    def _is_unchecked(self) -> bool:
+        """Whether no call has confirmed yet that the job belongs to the task that was named."""
+        return self._handle is not None and self._handle.is_unchecked()
+
     def _op(self, verb: str, *arguments: Any) -> Op:
-        return Op.recipe(verb, self._root, self.id, *arguments)
+        return Op.recipe(f"job_{verb}", self._root, self._handle or self.id, *arguments)
 
     async def _check_task(self, call: TimedCall) -> None:
         """Raises :class:`NoNodeError` if the job belongs to another task than the caller named."""
-        if self._unchecked_names:
-            self._check_name(await in_any_session(call, self._op("task_queue_name_of")))
-
-    def _check_name(self, name: str | None) -> None:
-        """Does the check of :meth:`_check_task`, given the result of ``task_queue_name_of``."""
-        if not (names := self._unchecked_names):
-            return
-        if name is None:
-            raise self._missing()
-        # The message does not name the other task, because a web application may pass it on.
-        if name not in names:
-            raise NoNodeError(f"job {self.id} in {self._root} is not a job of task {names[0]}")
-        self._unchecked_names = ()
+        if self._is_unchecked:
+            await in_any_session(call, self._op("confirm"))
 
     async def _result(self, call: Call, timeout: Duration | None) -> R_co:
-        timeout = to_seconds(timeout)
-        if (limit := seconds(timeout)) is None:
+        timeout_ms = milliseconds(to_seconds(timeout))
+        if timeout_ms < 0 and isinstance(self._connection, Connection):
             refuse_during_import("job.result()")
-        wait, read = within(call, limit), within(call, None if limit is None else limit + _OVERTIME)
-        state: str | None = "its state is unknown, because no server responds"
-        with suppress(CallTimeoutError):
-            await self._check_task(read)
-            with suppress(CallTimeoutError):
-                return await self._read_result(wait, read)
-            with suppress(ConnectionLossError, SessionExpiredError):
-                if (state := _describe_unfinished(await self._status(read))) is None:
-                    state = "it has finished now, but the result did not arrive in time"
-                    return await self._read_result(read, read)
-        raise CallTimeoutError(f"job {self.id} did not finish within {timeout} s: {state}")
+        data, failure = await call(self._op("result", timeout_ms), None)
+        if failure is not None:
+            raise self._failed(json.loads(failure))
+        result: R_co = self._signature.decode_result(data)
+        return result
 
-    async def _read_result(self, wait: TimedCall, read: TimedCall) -> R_co:
-        try:
-            reply = await wait(self._op("task_queue_result"))
-        except (NoNodeError, TaskFailedError) as error:
-            failure = error
-        else:
-            result: R_co = self._signature.decode_result(TaskResult(*reply).result)
-            return result
-        if isinstance(failure, NoNodeError):
-            raise self._missing()
-        raise await self._failed(read, failure)
-
-    async def _failed(self, call: TimedCall, cause: TaskFailedError) -> JobFailedError:
-        """Returns the error for a dead letter, with its details if they can still be read."""
-        try:
-            reply = await call(self._op("task_queue_job"))
-        except Error:
-            reply = None
-        found = json.loads(reply[0]) if reply else {}
-        reason = str(cause).removeprefix(f"task {self.id}: ")
-        job = f"job {self.id} of task {found['name']}" if found.get("name") else f"job {self.id}"
-        outcome = "was cancelled" if cause.cause == "cancelled" else "failed"
-        error = JobFailedError(f"{job} {outcome}: {reason}".removesuffix(": "), path=cause.path)
-        error.cause, error.reason = cause.cause, reason
-        # The job may have been retried in the meantime.
-        if found.get("state") in ("failed", "cancelled"):
-            error.error_type, error.trace = found["error_type"], found["trace"]
+    def _failed(self, job: dict[str, str]) -> JobFailedError:
+        """Returns the error for the core's description of a failed job."""
+        error = JobFailedError(job["message"], path=job["path"])
+        error.cause, error.reason = job["cause"], job["reason"]
+        error.error_type, error.trace = job["error_type"], job["trace"]
         if error.trace:
             error.__cause__ = WorkerTraceback(f"\n{error.trace.rstrip()}")
         return error
 
     async def _status(self, call: TimedCall) -> TaskStatus:
-        await self._check_task(call)
-        reply = await in_any_session(call, self._op("task_queue_status"))
-        if reply is None:
-            raise self._missing()
-        return TaskStatus._make(reply)
+        return TaskStatus._make(await in_any_session(call, self._op("status")))
 
     async def _progress(self, call: TimedCall) -> JsonData:
-        await self._check_task(call)
-        report = await in_any_session(call, self._op("task_queue_last_progress"))
-        if report is None:
-            await self._status(call)
-            return None
-        return self._decode_progress(recipe_event(report).data)
+        report = await in_any_session(call, self._op("progress"))
+        return None if report is None else self._decode_progress(report[0])
 
     async def _next_progress(self, call: TimedCall, after: str) -> tuple[str, JsonData] | None:
-        await self._check_task(call)
-        try:
-            report = await call(self._op("task_queue_next_progress", after))
-        except NoNodeError:
-            raise self._missing() from None
+        report = await in_any_session(call, self._op("next_progress", after))
         return None if report is None else (report[0], self._decode_progress(report[1]))
 
     def _decode_progress(self, data: bytes | None) -> JsonData:
@@ -362,44 +297,18 @@ class Job(Generic[R_co]):
             raise TypeError(error.describe(f"the progress of job {self.id}")) from None
 
     async def _info(self, call: TimedCall) -> JobInfo:
-        await self._check_task(call)
-        if (reply := await in_any_session(call, self._op("task_queue_job"))) is None:
-            raise self._missing()
-        return to_job_info(reply)
+        return to_job_info(await in_any_session(call, self._op("info")))
 
     async def _workflow(self, call: TimedCall) -> WorkflowCounts:
-        await self._check_task(call)
-        if (reply := await in_any_session(call, self._op("task_queue_workflow"))) is None:
-            raise self._missing()
-        return WorkflowCounts(**json.loads(reply[0]))
+        [description] = await in_any_session(call, self._op("workflow"))
+        return WorkflowCounts(**json.loads(description))
 
     async def _change(
         self, call: Call, timeout: Duration | None, verb: str, *arguments: str
     ) -> bool:
         """Runs an operation that only applies to jobs in some states. Returns whether it did."""
-        timed = within(call, timeout)
-        await self._check_task(timed)
-        if await in_any_session(timed, self._op(f"task_queue_{verb}", *arguments)):
-            return True
-        await self._status(timed)
-        return False
-
-    def _missing(self) -> NoNodeError:
-        problem = "it was never submitted, or its result has expired or was deleted"
-        return NoNodeError(f"job {self.id} does not exist in {self._root}: {problem}")
+        has_changed: bool = await in_any_session(within(call, timeout), self._op(verb, *arguments))
+        return has_changed
 
     def __repr__(self) -> str:
         return f"<Job {self.id} in {self._root}>"
-
-
-def _describe_unfinished(status: TaskStatus) -> str | None:
-    """Returns what a job is doing or waiting for, or ``None`` if it has finished."""
-    if status.state in ("done", "dead"):
-        return None
-    if status.waits_for:
-        state = status.waits_for
-    elif status.state == "assigned":
-        state = f"attempt {status.attempt} is running on worker {status.worker}"
-    else:
-        state = "it is waiting for a free worker"
-    return f"{state}; the previous attempt failed: {status.reason}" if status.reason else state

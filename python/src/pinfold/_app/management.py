@@ -20,7 +20,7 @@ _MAX_PAGE = 1_000
 
 
 class Query(NamedTuple):
-    """Selects a page of jobs. The fields are the arguments of ``task_queue_jobs``."""
+    """Selects a page of jobs. The fields are the arguments of ``app_jobs``."""
 
     state: str
     names: list[str]
@@ -111,14 +111,14 @@ class Management:
         return await in_any_session(within(call, timeout), Op.recipe(verb, self.root, *arguments))
 
     async def _jobs(self, call: Call, query: Query, timeout: Duration | None) -> list[JobInfo]:
-        return [to_job_info(it) for it in await self._run(call, timeout, "task_queue_jobs", *query)]
+        return [to_job_info(it) for it in await self._run(call, timeout, "app_jobs", *query)]
 
     async def _counts(self, call: Call, timeout: Duration | None) -> JobCounts:
-        [description] = await self._run(call, timeout, "task_queue_job_counts")
+        [description] = await self._run(call, timeout, "app_counts")
         return JobCounts(**json.loads(description))
 
     async def _set_paused(self, call: Call, is_paused: bool, timeout: Duration | None) -> None:
-        await self._run(call, timeout, "task_queue_pause" if is_paused else "task_queue_resume")
+        await self._run(call, timeout, "app_pause" if is_paused else "app_resume")
 
 
 def _query(state: Any, task: object, after: str | None, limit: int, newest_first: bool) -> Query:

@@ -97,13 +97,13 @@ class Scheduling(Management):
         schedule = json.dumps(define_schedule(name, task, options))
         definition = task._template.added_schedule(schedule)
         self._templates.check_undeclared(name)
-        await self._run(call, timeout, "schedule_add_undeclared", definition)
+        await self._run(call, timeout, "app_add_schedule", definition)
 
     async def _remove_schedule(self, call: Call, name: str, timeout: Duration | None) -> bool:
-        existed: bool = await self._run(call, timeout, "schedule_remove_undeclared", name)
+        existed: bool = await self._run(call, timeout, "app_remove_schedule", name)
         if not existed:
             self._templates.check_undeclared(name)
         return existed
 
     async def _list_schedules(self, call: Call, timeout: Duration | None) -> list[ScheduleInfo]:
-        return [to_schedule_info(it) for it in await self._run(call, timeout, "schedule_describe")]
+        return [to_schedule_info(it) for it in await self._run(call, timeout, "app_schedules")]

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, TypeVar, 
 from weakref import WeakValueDictionary
 
 from .._client.duration import Duration
-from .._native import Op, Template, check_metadata
+from .._native import Op, Template, check_metadata, check_task_name, describe_foreign_job
 from .._option_names import checks_option_names
 from .._vocabulary import MissedTimes, SessionExpiredError
 from .attribution import find_record
@@ -74,11 +74,11 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         options: Mapping[str, Any],
         aliases: Sequence[str] = (),
     ) -> None:
-        if not isinstance(name, str) or not name:
+        if not isinstance(name, str):
             raise ValueError(f"invalid task name {name!r}: pass a non-empty string as name=")
-        if "" in aliases:
-            raise ValueError(f"task {name}: an alias must not be empty")
         self._names = (name, *aliases)
+        for each in self._names:
+            check_task_name(each)
         self.name = name
         """The name by which workers find the task's function."""
         self._app, self._function = app, function
@@ -236,10 +236,8 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         own = (app._endpoint, app.root)
         for job in jobs:
             if (job._connection, job._root) != own and job._origin != app._origin:
-                raise ValueError(
-                    f"task {self.name}: job {job.id} in {job._root} belongs to another App's "
-                    f"queue; a job can only depend on jobs in {app.root} on the same servers"
-                )
+                problem = describe_foreign_job(job.id, job._root, app.root)
+                raise ValueError(f"task {self.name}: {problem}")
 
     async def _link_in_order(self, call: Call, calls: Sequence[PreparedCall]) -> None:
         """Keeps a call with a key from overtaking an earlier one that :meth:`_link` has delayed."""
@@ -254,19 +252,17 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         if not jobs:
             return
         self._check_origin(jobs)
-        unchecked = list({id(it): it for it in jobs if it._unchecked_names}.values())
+        unchecked = list({id(it): it for it in jobs if it._is_unchecked}.values())
         time_left = countdown(self._submit_timeout)
         window = self._app._connection.read_window
         for start in range(0, len(unchecked), window):
-            group = unchecked[start : start + window]
-            ops = [it._op("task_queue_name_of") for it in group]
-            names = await self._app._endpoint.submit_all(call, ops, time_left())
-            if any(isinstance(it, SessionExpiredError) for it in names):
-                names = await self._app._endpoint.submit_all(call, ops, time_left())
-            for job, name in zip(group, names, strict=True):
-                if isinstance(name, BaseException):
-                    raise name
-                job._check_name(name)
+            ops = [it._op("confirm") for it in unchecked[start : start + window]]
+            replies = await self._app._endpoint.submit_all(call, ops, time_left())
+            if any(isinstance(it, SessionExpiredError) for it in replies):
+                replies = await self._app._endpoint.submit_all(call, ops, time_left())
+            for reply in replies:
+                if isinstance(reply, BaseException):
+                    raise reply
 
     async def _submit(self, call: Call, args: tuple[Any, ...], kwargs: dict[str, Any]) -> Job[R]:
         with ExitStack() as submission:
@@ -302,7 +298,7 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         """Returns the operation that submits calls, after :meth:`_link` has seen them."""
         payloads, keys, outputs, metadata, ids = zip(*calls, strict=True)
         return Op.recipe(
-            "task_queue_submit_calls",
+            "task_submit",
             self._app.root,
             self._template,
             payloads,

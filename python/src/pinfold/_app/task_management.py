@@ -174,8 +174,7 @@ class TaskManagement(Generic[R]):
     async def _manage(
         self, call: Call, timeout: Duration | None, verb: str, *arguments: Any
     ) -> Any:
-        operation = f"task_queue_function_{verb}"
-        return await self._app._run(call, timeout, operation, list(self._names), *arguments)
+        return await self._app._run(call, timeout, f"task_{verb}", list(self._names), *arguments)
 
     def _limit_terms(
         self, max_running: int | None, max_starts: int | None, period: Duration | None

@@ -199,7 +199,7 @@ class Backend(BaseTaskBackend):
         return from_job(_import_task(job["name"]), self.alias, job, data)
 
     def _find(self, key: str) -> tuple[dict[str, Any], bytes] | None:
-        op = Op.recipe("task_queue_find", self.app.root, key)
+        op = Op.recipe("app_find", self.app.root, key)
         found = complete(self.app._endpoint.call_blocking(op, None))
         return None if found is None else (json.loads(found[0]), found[1])
 

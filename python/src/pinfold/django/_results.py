@@ -108,7 +108,7 @@ def record_attempts(result: AnyResult, count: int, worker: str, at: datetime | N
 
 
 def from_job(task: AnyTask, backend: str, job: Mapping[str, Any], data: bytes) -> AnyResult:
-    """Converts the reply of ``task_queue_find``."""
+    """Converts the reply of ``app_find``."""
     call, status = json.loads(data), _STATUSES[job["state"]]
     result = restore(task, backend, job["metadata"], job["submitted_ms"], call)
     update(

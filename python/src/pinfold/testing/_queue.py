@@ -12,7 +12,7 @@ from typing import Any
 
 from .._app.app import App
 from .._app.attempt import RunningTask
-from .._app.connection import Call, TimedCall, within
+from .._app.connection import Call
 from .._app.event_loop import to_thread
 from .._app.job import Job, JobFailedError
 from .._app.job_info import to_job_info
@@ -21,10 +21,8 @@ from .._app.json_form.output import Output, put_at
 from .._app.json_form.signature import Signature, any_call
 from .._app.management import Query
 from .._app.task import Batch, RemoteTask
-from .._client.duration import Duration
 from .._native import MemoryQueue, Op
 from .._recipes.tasks.failure import Declined
-from .._vocabulary import NoNodeError, TaskFailedError
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -95,23 +93,19 @@ class RecordingQueue:
     async def submit(self, call: Call, op: Op, batch: Batch) -> list[Job[Any]]:
         """Runs a submission, and returns its jobs."""
         jobs = await self._call(op, call == self.call_async, batch)
-        return [_MemoryJob(self, id, batch.task._signature, existed) for id, existed in jobs]
+        return [_MemoryJob(self, id, batch.task._signature, (), existed) for id, existed in jobs]
 
     def raise_first_failure(self) -> None:
         """Raises :class:`JobFailedError` if a job has failed, and has not been retried since."""
-        op = Op.recipe("task_queue_jobs", self.app.root, *Query("failed", [], "", 1, False))
+        op = Op.recipe("app_jobs", self.app.root, *Query("failed", [], "", 1, False))
         for reply in self._native.call(now_ms(), op):
             signature = Signature("", any_call)
             _MemoryJob(self, to_job_info(reply).id, signature).result()
 
-    def job(self, id: str, signature: Signature, names: Sequence[str] = ()) -> Job[Any]:
+    def job(self, id: str, signature: Signature, names: tuple[str, ...] = ()) -> Job[Any]:
         """Returns a job of this test, which must have one of ``names`` if there are any."""
-        job = _MemoryJob(self, id, signature)
-        name = self._native.call(now_ms(), job._op("task_queue_name_of"))
-        if name is None:
-            raise NoNodeError(f"job {id} does not exist: it was not submitted during this test")
-        if names and name not in names:
-            raise NoNodeError(f"job {id} is not a job of task {names[0]}")
+        job = _MemoryJob(self, id, signature, names)
+        self._native.call(now_ms(), job._op("confirm"))
         return job
 
     async def _call(self, op: Op, may_suspend: bool, batch: Batch | None = None) -> Any:
@@ -130,14 +124,14 @@ class RecordingQueue:
                     if batch:
                         # As with a worker, the submission ends before the job starts.
                         batch.submission.close()
-                    await self._run(caller, step["task"], step["name"], may_suspend)
+                    await self._run(caller, step["job"], step["name"], may_suspend)
                 case "dead":
-                    if running := self._running.get(step["task"]):
+                    if running := self._running.get(step["job"]):
                         running._cancel(step["reason"])
                     if step["input"] in self.errors:
-                        self.errors[step["task"]] = self.errors[step["input"]]
+                        self.errors[step["job"]] = self.errors[step["input"]]
                 case "submitted":
-                    reply = zip(step["tasks"], step["existed"], strict=True)
+                    reply = zip(step["jobs"], step["existed"], strict=True)
         return reply
 
     async def _run(self, caller: MemoryQueue, id: str, name: str, may_suspend: bool) -> None:
@@ -162,7 +156,7 @@ class RecordingQueue:
             # The result of an input does not fit. That fails the job, not its submission.
             args, kwargs = data.get("args", ()), data.get("kwargs", {})
         record = SubmittedJob(
-            id=step["task"],
+            id=step["job"],
             name=task.name,
             args=tuple(args),
             kwargs=dict(kwargs),
@@ -178,20 +172,21 @@ class RecordingQueue:
 
 
 class _MemoryJob(Job[Any]):
-    """A job whose methods never wait, because no worker can change its state later."""
+    """A job whose error has the handler's own exception as its cause."""
 
     def __init__(
-        self, queue: RecordingQueue, id: str, signature: Signature, existed: bool = False
+        self,
+        queue: RecordingQueue,
+        id: str,
+        signature: Signature,
+        names: tuple[str, ...] = (),
+        existed: bool = False,
     ) -> None:
-        super().__init__(queue, queue.app.root, id, signature, existed=existed)
+        super().__init__(queue, queue.app.root, id, signature, names, existed)
         self._errors = queue.errors
 
-    async def _result(self, call: Call, timeout: Duration | None) -> Any:
-        timed = within(call, None)
-        return await self._read_result(timed, timed)
-
-    async def _failed(self, call: TimedCall, cause: TaskFailedError) -> JobFailedError:
-        error = await super()._failed(call, cause)
+    def _failed(self, job: dict[str, str]) -> JobFailedError:
+        error = super()._failed(job)
         if error.cause != "cancelled":
             error.__cause__ = self._errors.get(self.id, error.__cause__)
         return error

@@ -6,9 +6,7 @@
 mod worker;
 
 use super::election::{LAYOUT, PRIORITY};
-use super::{
-    Arg, Default, Kind, Operation, Ordering, PARTICIPANT_DATA, PATH, RECIPE, ROOT, TASK, arg, opt,
-};
+use super::{Default, Kind, Operation, Ordering, PARTICIPANT_DATA, PATH, RECIPE, ROOT, arg, opt};
 
 /// Returns the private operations of a recipe.
 pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
@@ -16,16 +14,11 @@ pub(in crate::api) fn operations(recipe: &str) -> &'static [Operation] {
         "cache" => CACHE,
         "election" => ELECTION,
         "partitioner" => super::partitioner::HOST_OPERATIONS,
-        "schedule" => SCHEDULE,
         "task_queue" => TASK_QUEUE,
         "worker" => worker::OPERATIONS,
         _ => &[],
     }
 }
-
-const NAMES: Arg = arg("names", Kind::TextList, "The name of an App's task, and its aliases.");
-const ERROR_TYPES: Arg =
-    arg("error_types", Kind::TextList, "The types of the jobs' last errors, or empty for all.");
 
 static CACHE: &[Operation] = &[
     Operation {
@@ -134,90 +127,7 @@ static ELECTION: &[Operation] = &[
     },
 ];
 
-static SCHEDULE: &[Operation] = &[
-    Operation {
-        name: "schedule_add_undeclared",
-        doc: "Adds or replaces a schedule, unless a declared schedule has its name.",
-        args: &[ROOT, arg("definition", Kind::Text, "One schedule, as for `schedule_declare`.")],
-        result: "done",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Switch,
-    },
-    Operation {
-        name: "schedule_remove_undeclared",
-        doc: "Removes a schedule unless it is declared, and returns whether it existed.",
-        args: &[ROOT, arg("schedule", Kind::Text, "The name of the schedule.")],
-        result: "truth",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Switch,
-    },
-    Operation {
-        name: "schedule_describe",
-        doc: "Returns a description in JSON and the payload of each schedule, sorted by name.",
-        args: &[ROOT],
-        result: "records",
-        errors: &[],
-        ordering: Ordering::Plain,
-    },
-];
-
 static TASK_QUEUE: &[Operation] = &[
-    Operation {
-        name: "task_queue_find",
-        doc: "Returns a description in JSON and the data of the task with a key, or null.",
-        args: &[ROOT, arg("key", Kind::Text, "The idempotency key of the task.")],
-        result: "record",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_job",
-        doc: "Returns a description in JSON and the payload of an App's job, or null.",
-        args: &[ROOT, TASK],
-        result: "record",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_jobs",
-        doc: "Returns a page of jobs, each like `task_queue_job`.",
-        args: &[
-            ROOT,
-            arg("state", Kind::Text, "The state of the jobs, or empty for all states."),
-            arg("names", Kind::TextList, "The names of the jobs' tasks, or empty for all tasks."),
-            arg("after", Kind::Text, "The last job of the previous page, or empty."),
-            arg("limit", Kind::U32, "The maximum number of jobs."),
-            arg("newest_first", Kind::Bool, "Whether to list the highest ID first."),
-        ],
-        result: "records",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_job_counts",
-        doc: "Returns the number of jobs in each state, as a description in JSON.",
-        args: &[ROOT],
-        result: "record",
-        errors: &[],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_next_progress",
-        doc: "Waits for a new progress report, and returns its position and data. Returns null \
-              once the task has finished.",
-        args: &[ROOT, TASK, arg("after", Kind::Text, "The position of the previous report.")],
-        result: "record",
-        errors: &["INVALID_ARGUMENT", "NO_NODE"],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_name_of",
-        doc: "Returns the name of a task's handler, or null if the task does not exist.",
-        args: &[ROOT, TASK],
-        result: "task",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
     Operation {
         name: "task_queue_expect_retention",
         doc: "Logs a warning, now or later, if the masters keep finished jobs for less time.",
@@ -228,32 +138,6 @@ static TASK_QUEUE: &[Operation] = &[
         ],
         result: "done",
         errors: &[],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_retry",
-        doc: "Runs a failed task again under its ID. Returns false if it is not revived.",
-        args: &[ROOT, TASK],
-        result: "truth",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_workflow",
-        doc: "Counts a job and everything that it depends on by state, as a description in JSON. \
-              Returns null if the job does not exist.",
-        args: &[ROOT, TASK],
-        result: "record",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_cancel_workflow",
-        doc: "Cancels a job and every unfinished job that only this one needs. Returns false if \
-              there was nothing to cancel.",
-        args: &[ROOT, TASK, arg("reason", Kind::Text, "The reason for the dead letters.")],
-        result: "truth",
-        errors: &["INVALID_ARGUMENT"],
         ordering: Ordering::Plain,
     },
     Operation {
@@ -288,103 +172,6 @@ static TASK_QUEUE: &[Operation] = &[
         args: &[RECIPE],
         result: "done",
         errors: &["INVALID_HANDLE"],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_run_now",
-        doc: "Ends the delay or the backoff of a task. Returns false if it has none.",
-        args: &[ROOT, TASK],
-        result: "truth",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_function_pause",
-        doc: "Keeps the jobs of an App's task from starting.",
-        args: &[ROOT, NAMES],
-        result: "done",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Switch,
-    },
-    Operation {
-        name: "task_queue_function_resume",
-        doc: "Ends the pause of an App's task.",
-        args: &[ROOT, NAMES],
-        result: "done",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Switch,
-    },
-    Operation {
-        name: "task_queue_function_limit",
-        doc: "Replaces the limit of an App's task. A limit whose terms are all 0 is removed.",
-        args: &[
-            ROOT,
-            NAMES,
-            arg("max_running", Kind::U32, "The maximum number of running jobs, or 0."),
-            arg("max_starts", Kind::U32, "The maximum number of starts per period, or 0."),
-            arg("period_ms", Kind::I64, "The period of `max_starts`, or 0."),
-        ],
-        result: "done",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Switch,
-    },
-    Operation {
-        name: "task_queue_function_counts",
-        doc: "Counts the jobs of an App's task like `task_queue_job_counts`.",
-        args: &[ROOT, NAMES],
-        result: "record",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_function_find",
-        doc: "Returns the ID of the job of an App's task that has a key, or null.",
-        args: &[ROOT, NAMES, arg("key", Kind::Text, "The key, as the submitter has given it.")],
-        result: "task",
-        errors: &[],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_function_purge",
-        doc: "Deletes the jobs of an App's task that are in one state, and returns their number.",
-        args: &[ROOT, NAMES, arg("state", Kind::Text, "The state of the jobs."), ERROR_TYPES],
-        result: "number",
-        errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_function_retry",
-        doc: "Retries the failed jobs of an App's task, and returns how many are waiting again.",
-        args: &[ROOT, NAMES, ERROR_TYPES],
-        result: "number",
-        errors: &[],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_function_run_delayed",
-        doc: "Ends the delays of the jobs of an App's task, and returns their number.",
-        args: &[ROOT, NAMES, ERROR_TYPES],
-        result: "number",
-        errors: &[],
-        ordering: Ordering::Plain,
-    },
-    Operation {
-        name: "task_queue_submit_calls",
-        doc: "Submits calls of an App's task. Returns the ID of each job, and whether it existed. \
-              `Calls` in the core describes the arguments.",
-        args: &[
-            ROOT,
-            arg("template", Kind::Template, "The task and its options."),
-            arg("payloads", Kind::BytesList, "The payloads."),
-            arg("keys", Kind::TextList, "The results of the key functions."),
-            arg("inputs", Kind::TextList, "The outputs among the arguments of each call."),
-            arg("metadata", Kind::TextList, "The metadata of each call, if hooks have set it."),
-            opt("receipts", Kind::TextList, Default::Empty, "The receipts for `submit_once`."),
-            opt("is_many", Kind::Bool, Default::Bool(false), "Whether this is `submit_many`."),
-            opt("id", Kind::Text, Default::Empty, "A framework's ID for the job."),
-        ],
-        result: "records",
-        errors: &["INVALID_ARGUMENT"],
         ordering: Ordering::Plain,
     },
 ];

@@ -107,7 +107,7 @@ fn result_event(done: JobResult) -> RecipeEvent {
     RecipeEvent { attempt, worker, payload, reason, ..RecipeEvent::task(kind, task) }
 }
 
-pub(in crate::recipe) fn progress_event(progress: JobProgress) -> RecipeEvent {
+pub(super) fn progress_event(progress: JobProgress) -> RecipeEvent {
     let JobProgress { job: task, attempt, worker, data, .. } = progress;
     let kind = RecipeEventKind::TaskProgress;
     RecipeEvent { attempt, worker, payload: data, ..RecipeEvent::task(kind, task) }

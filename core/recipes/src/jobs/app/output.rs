@@ -9,6 +9,7 @@ use serde_json::Value;
 use super::App;
 use super::finite::check_finite;
 use super::job::Job;
+use super::origin::describe_foreign_job;
 use crate::jobs::record::JobId;
 
 /// A value of type `T` that a job may still have to compute.
@@ -74,13 +75,7 @@ impl<T> Output<T> {
             if job.app.has_queue_of(app) {
                 Ok((pointer, job.id().clone()))
             } else {
-                Err(format!(
-                    "job {} in {} belongs to another App's queue; a job can only depend on jobs \
-                     in {} on the same servers",
-                    job.id(),
-                    job.app.root(),
-                    app.root()
-                ))
+                Err(describe_foreign_job(job.id().as_str(), job.app.root(), app.root()))
             }
         };
         Ok(OutputParts { json, inputs: inputs.into_iter().map(own).collect::<Result<_, _>>()? })

@@ -27,7 +27,6 @@ pub enum Step {
     /// A job has been created or replaced.
     Stored {
         /// The ID of the job.
-        #[serde(rename = "task")]
         job: String,
         /// The name of its task.
         name: String,
@@ -44,7 +43,6 @@ pub enum Step {
     /// A job can run. The caller must start or skip it.
     Ready {
         /// The ID of the job.
-        #[serde(rename = "task")]
         job: String,
         /// The name of its task.
         name: String,
@@ -53,7 +51,6 @@ pub enum Step {
     /// handler if it is running.
     Dead {
         /// The ID of the job.
-        #[serde(rename = "task")]
         job: String,
         /// The name of its task.
         name: String,
@@ -69,7 +66,6 @@ pub enum Step {
     /// A submission is complete.
     Submitted {
         /// The job of each call in the batch.
-        #[serde(rename = "tasks")]
         jobs: Vec<String>,
         /// For each call, whether its job existed.
         existed: Vec<bool>,

@@ -160,6 +160,10 @@ impl MemoryQueue {
         }
     }
 
+    pub(crate) fn layout(&self) -> &Layout {
+        &self.layout
+    }
+
     pub(super) fn record(&self, job: &JobId) -> Option<&Location> {
         Some(&self.jobs.get(job)?.record)
     }

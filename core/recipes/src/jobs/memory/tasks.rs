@@ -1,6 +1,6 @@
 //! Manages the jobs of one task in a queue in memory.
 
-use pinfold_client::{Error, EventKind, MultiOp};
+use pinfold_client::{EventKind, MultiOp};
 
 use super::{Agenda, MemoryQueue, Step};
 use crate::base::payload::encode;
@@ -10,7 +10,7 @@ use crate::jobs::layout::QueueNode;
 use crate::jobs::model::delays::end_delay;
 use crate::jobs::model::job::{FoundJob, Place};
 use crate::jobs::model::state::Standing;
-use crate::{Cause, JobId, TaskLimit};
+use crate::{Cause, JobId};
 
 impl MemoryQueue {
     /// Keeps further attempts of the tasks with these names from starting.
@@ -23,14 +23,6 @@ impl MemoryQueue {
         let resumed = names.iter().filter(|name| self.paused_tasks.remove(*name));
         let selection = JobSelection::all().names(resumed);
         agenda.ready.extend(self.select_jobs(&selection));
-    }
-
-    /// Checks a limit like [`crate::TaskQueue::limit_task`]. Limits have no other effect.
-    ///
-    /// # Errors
-    /// Returns `INVALID_ARGUMENT` if `max_starts` has no valid period.
-    pub fn check_limit(limit: &TaskLimit) -> Result<(), Error> {
-        limit.check()
     }
 
     /// Counts the jobs of one task like [`crate::jobs::inspect::JobReader::counts_of`].

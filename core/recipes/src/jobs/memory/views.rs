@@ -1,5 +1,6 @@
 //! Describes the jobs of a queue in memory, in the types that a real queue returns.
 
+use bytes::Bytes;
 use pinfold_client::{Error, Stat};
 
 use super::MemoryQueue;
@@ -10,7 +11,7 @@ use crate::jobs::model::state::{Facts, Holder, Inputs, Standing, classify};
 use crate::jobs::model::waiting::{Restrictions, WaitReason, Workforce, explain};
 use crate::jobs::queue::results::parse_result;
 use crate::jobs::read::locate::Location;
-use crate::{Cause, DeadLetter, JobId, JobProgress, JobResult, JobStatus, TaskControl, TaskLimit};
+use crate::{Cause, JobId, JobProgress, JobResult, JobStatus, TaskControl, TaskLimit};
 
 impl MemoryQueue {
     /// Returns the name of a job's task, or `None` if the job does not exist.
@@ -25,16 +26,17 @@ impl MemoryQueue {
 
     /// Returns the outcome of a finished job like [`crate::TaskQueue::result_with_cause`].
     pub fn result(&self, job: &JobId) -> Option<(JobResult, Option<Cause>)> {
-        match self.record(job)? {
-            Location::Done(data, _) => Some(parse_result(job.clone(), RecordKind::Done, data)),
-            Location::Dead(data, _) => Some(parse_result(job.clone(), RecordKind::Dead, data)),
-            _ => None,
-        }
+        let (kind, record) = self.final_record(job)?;
+        Some(parse_result(job.clone(), kind, &record))
     }
 
-    /// Returns the dead letter of a job, if it has one.
-    pub fn dead_letter(&self, job: &JobId) -> Option<DeadLetter> {
-        Some(self.dead_job(job)?.into_letter())
+    /// Returns the result or the dead letter of a finished job, undecoded.
+    pub(crate) fn final_record(&self, job: &JobId) -> Option<(RecordKind, Bytes)> {
+        match self.record(job)? {
+            Location::Done(data, _) => Some((RecordKind::Done, data.clone())),
+            Location::Dead(data, _) => Some((RecordKind::Dead, data.clone())),
+            _ => None,
+        }
     }
 
     /// Returns the latest progress report of an unfinished job.

@@ -32,12 +32,15 @@ const MAX_NAME: usize = 255;
 const MAX_NEEDS: usize = 2_048;
 
 /// Checks the name of a task.
-pub(crate) fn check_name(name: &str) -> Result<(), Error> {
+///
+/// # Errors
+/// Returns `INVALID_ARGUMENT` unless the name has 1 to 255 bytes.
+pub fn check_name(name: &str) -> Result<(), Error> {
     match name.len() {
         1..=MAX_NAME => Ok(()),
-        len => {
-            Err(invalid_argument(format!("name has {len} bytes, but must have 1 to {MAX_NAME}")))
-        }
+        len => Err(invalid_argument(format!(
+            "task name has {len} bytes, but must have 1 to {MAX_NAME}"
+        ))),
     }
 }
 

@@ -44,16 +44,16 @@ pub struct JobResult {
     pub result: Result<Bytes, String>,
 }
 
-/// Reads the result or the dead letter of a job, and the cause if the job failed. Returns `None`
-/// if the job has no record of that kind.
-pub(crate) async fn read_result(
+/// Reads the result or the dead letter of a job. Returns `None` if the job has no record of that
+/// kind.
+pub(crate) async fn read_record(
     client: &Client,
     layout: &Layout,
     job: &JobId,
     kind: RecordKind,
-) -> Result<Option<(JobResult, Option<Cause>)>, Error> {
+) -> Result<Option<Bytes>, Error> {
     let found = none_if_missing(bulk::get(client, &kind.path(layout, job)).await)?;
-    Ok(found.map(|(data, _)| parse_result(job.clone(), kind, &data)))
+    Ok(found.map(|(data, _)| data))
 }
 
 /// Decodes a result or a dead letter, and the cause if the job failed. An invalid record counts as

@@ -1,0 +1,238 @@
+//! The handle of one job. Its rules and its messages are those of the App in every language.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::future::{BoxFuture, Either, select};
+use pinfold_client::{Error, ErrorCode, ErrorKind};
+use tokio::time::timeout;
+
+use super::failed_job::FailedJob;
+use super::store::{JobChange, JobStore, NextReport};
+use crate::base::session::invalid_argument;
+use crate::jobs::inspect::JobView;
+use crate::jobs::model::workflow::WorkflowCounts;
+use crate::jobs::queue::results::parse_result;
+use crate::{JobId, JobStatus, Place};
+
+/// How long to look for the reason why a job has not finished in time.
+const EXPLANATION_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The result of a finished job, or the description of its failure.
+pub type JobOutcome = Result<Bytes, Box<FailedJob>>;
+
+/// A job of an App, which may have to belong to a certain task.
+///
+/// Each call returns `NO_NODE` if the job does not exist or belongs to another task, and also the
+/// errors of its [`JobStore`]. The first call checks the task, for all clones of the handle.
+#[derive(Clone, Debug)]
+pub struct JobHandle {
+    id: JobId,
+    task: Option<Arc<ExpectedTask>>,
+}
+
+#[derive(Debug)]
+struct ExpectedTask {
+    /// The name of the task, followed by its aliases.
+    names: Vec<String>,
+    is_confirmed: AtomicBool,
+}
+
+/// Parses the ID of a job.
+///
+/// # Errors
+/// Returns `INVALID_ARGUMENT` if the ID is malformed.
+pub fn parse_job_id(id: &str) -> Result<JobId, Error> {
+    JobId::parse(id).ok_or_else(|| {
+        invalid_argument(format!("invalid job ID {id:?}: IDs have the form t-0000000001"))
+    })
+}
+
+#[allow(clippy::missing_errors_doc, reason = "the type describes the errors")]
+impl JobHandle {
+    /// Returns the handle of a job. Unless `names` is empty, it has the name and the aliases of the
+    /// task to which the job must belong.
+    pub fn new(id: JobId, names: Vec<String>) -> JobHandle {
+        let task = (!names.is_empty())
+            .then(|| Arc::new(ExpectedTask { names, is_confirmed: AtomicBool::new(false) }));
+        JobHandle { id, task }
+    }
+
+    /// Returns the ID of the job.
+    pub fn id(&self) -> &JobId {
+        &self.id
+    }
+
+    /// Returns `true` if no call has confirmed yet that the job belongs to its task.
+    pub fn is_unchecked(&self) -> bool {
+        self.task.as_ref().is_some_and(|task| !task.is_confirmed.load(Ordering::Relaxed))
+    }
+
+    /// Confirms that the job exists and belongs to its task.
+    pub async fn confirm(&self, store: &mut JobStore<'_>) -> Result<(), Error> {
+        let name = Box::pin(store.name_of(&self.id)).await?;
+        let name = name.ok_or_else(|| store.missing(&self.id))?;
+        let Some(task) = &self.task else { return Ok(()) };
+        if task.names.contains(&name) {
+            task.is_confirmed.store(true, Ordering::Relaxed);
+            return Ok(());
+        }
+        // The message does not name the other task, because a web application may pass it on.
+        let (id, layout, task) = (&self.id, store.layout(), &task.names[0]);
+        let message = format!("job {id} in {} is not a job of task {task}", layout.root());
+        Err(Error::new(ErrorCode::NoNode, message))
+    }
+
+    async fn check_task(&self, store: &mut JobStore<'_>) -> Result<(), Error> {
+        if self.is_unchecked() { self.confirm(store).await } else { Ok(()) }
+    }
+
+    /// Returns the state of the job, its attempt and its last failure.
+    pub async fn status(&self, store: &mut JobStore<'_>) -> Result<JobStatus, Error> {
+        self.check_task(store).await?;
+        store.status(&self.id).await?.ok_or_else(|| store.missing(&self.id))
+    }
+
+    /// Describes the job in full.
+    pub async fn view(&self, store: &mut JobStore<'_>) -> Result<JobView, Error> {
+        self.check_task(store).await?;
+        store.view(&self.id).await?.ok_or_else(|| store.missing(&self.id))
+    }
+
+    /// Counts the job and all the jobs that it waits for, by state.
+    pub async fn workflow(&self, store: &mut JobStore<'_>) -> Result<WorkflowCounts, Error> {
+        self.check_task(store).await?;
+        store.workflow(&self.id).await?.ok_or_else(|| store.missing(&self.id))
+    }
+
+    /// Returns the latest progress report, or `None` if there is none or the job has finished.
+    pub async fn progress(&self, store: &mut JobStore<'_>) -> Result<Option<Bytes>, Error> {
+        self.check_task(store).await?;
+        match store.progress(&self.id).await? {
+            Some(report) => Ok(Some(report.data)),
+            None => self.confirm(store).await.map(|()| None),
+        }
+    }
+
+    /// Waits for a report other than the one at the position `after`. Returns `None` once the job
+    /// has finished. A stream of progress is a series of these calls, so it buffers nothing.
+    pub async fn next_report(
+        &self,
+        store: &mut JobStore<'_>,
+        after: &str,
+    ) -> Result<Option<NextReport>, Error> {
+        self.check_task(store).await?;
+        store.next_report(&self.id, after).await.map_err(|error| self.reword(store, error))
+    }
+
+    /// Changes the job. Returns `false` if the change does not apply to the job's state.
+    pub async fn change(
+        &self,
+        store: &mut JobStore<'_>,
+        change: &JobChange,
+    ) -> Result<bool, Error> {
+        self.check_task(store).await?;
+        if store.change(&self.id, change).await? {
+            return Ok(true);
+        }
+        self.confirm(store).await.map(|()| false)
+    }
+
+    /// Waits for the job to finish, also across sessions.
+    ///
+    /// Returns `TIMEOUT` if the job is unfinished after `limit`, or at once in memory. The message
+    /// says why, and finding that out takes up to 0.5 seconds more.
+    pub fn outcome<'a>(
+        &'a self,
+        store: &'a mut JobStore<'_>,
+        limit: Option<Duration>,
+    ) -> BoxFuture<'a, Result<JobOutcome, Error>> {
+        Box::pin(async move {
+            let (JobStore::Servers(queue), Some(limit)) = (&*store, limit) else {
+                return self.wait(store).await;
+            };
+            let mut second = JobStore::Servers(queue);
+            let mut wait = pin!(self.wait(store));
+            if let Ok(outcome) = timeout(limit, &mut wait).await {
+                return outcome;
+            }
+
+            // The wait continues, because a short limit can pass while the result is on its way.
+            let mut state = "its state is unknown, because no server responds".to_owned();
+            let explain = Box::pin(self.explain(&mut second, &mut state));
+            match timeout(EXPLANATION_TIMEOUT, select(wait, explain)).await {
+                Ok(Either::Left((outcome, _)) | Either::Right((Some(outcome), _))) => {
+                    return outcome;
+                }
+                Ok(Either::Right((None, _))) | Err(_) => {}
+            }
+            let (id, seconds) = (&self.id, limit.as_secs_f64());
+            let message = format!("job {id} did not finish within {seconds} s: {state}");
+            Err(Error::new(ErrorKind::Timeout, message))
+        })
+    }
+
+    async fn wait(&self, store: &mut JobStore<'_>) -> Result<JobOutcome, Error> {
+        match self.check_task(store).await {
+            Err(error) if error.is(ErrorCode::SessionExpired) => self.check_task(store).await?,
+            checked => checked?,
+        }
+        let read = store.final_record(&self.id).await;
+        let (kind, record) = read.map_err(|error| self.reword(store, error))?;
+        let (finished, _) = parse_result(self.id.clone(), kind, &record);
+        let failure = |_| Box::new(FailedJob::new(&store.layout(), &self.id, kind, record));
+        Ok(finished.result.map_err(failure))
+    }
+
+    /// Sets `state` to what the job is doing or waiting for. Returns how the call ends, unless it
+    /// ends with a timeout.
+    async fn explain(
+        &self,
+        store: &mut JobStore<'_>,
+        state: &mut String,
+    ) -> Option<Result<JobOutcome, Error>> {
+        match self.status(store).await {
+            Ok(JobStatus { state: Place::Done | Place::Dead, .. }) => {
+                *state = "it has finished now, but the result did not arrive in time".to_owned();
+                Some(self.wait(store).await)
+            }
+            Ok(status) => {
+                *state = describe_unfinished(status);
+                None
+            }
+            Err(error) if error.is(ErrorCode::ConnectionLoss) => None,
+            Err(error) if error.is(ErrorCode::SessionExpired) => None,
+            Err(error) => Some(Err(error)),
+        }
+    }
+
+    /// Replaces the error about a missing znode with one about the job.
+    fn reword(&self, store: &JobStore<'_>, error: Error) -> Error {
+        if error.is(ErrorCode::NoNode) { store.missing(&self.id) } else { error }
+    }
+}
+
+/// Compares the IDs of two handles.
+impl PartialEq for JobHandle {
+    fn eq(&self, other: &JobHandle) -> bool {
+        self.id == other.id
+    }
+}
+
+fn describe_unfinished(status: JobStatus) -> String {
+    let JobStatus { state, attempt, worker, setback, waits_for, .. } = status;
+    let activity = match state {
+        _ if !waits_for.is_empty() => waits_for,
+        Place::Assigned => format!("attempt {attempt} is running on worker {worker}"),
+        _ => "it is waiting for a free worker".to_owned(),
+    };
+    match setback {
+        Some((_, reason)) if !reason.is_empty() => {
+            format!("{activity}; the previous attempt failed: {reason}")
+        }
+        _ => activity,
+    }
+}
