@@ -219,6 +219,8 @@ pub enum Kind {
     AuthList,
     /// The template of an App's task. Only private operations take one.
     Template,
+    /// A list of calls of an App's task. Only private operations take one.
+    Calls,
     /// The handle of an App's job, or its ID if there is no task to check. A submit then creates no
     /// native object for its jobs. Only private operations take one.
     Job,

@@ -1,11 +1,12 @@
 //! Arguments of recipe operations and client options, and their validation against the API table.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Acl, MultiOp};
 use pinfold_recipes::JobId;
-use pinfold_recipes::internal::{JobHandle, ProvidedHold, Template, parse_job_id};
+use pinfold_recipes::internal::{JobHandle, ProvidedHold, TaskCall, Template, parse_job_id};
 use serde_json::{Value as Json, json};
 
 use crate::api::{API, Arg, Default as DefaultValue, Kind, Operation, Recipe};
@@ -41,6 +42,8 @@ pub enum Argument {
     Credentials(Vec<(String, Bytes)>),
     /// The template of an App's task, as [`Template::resolve`] returns it.
     Template(Template),
+    /// The calls of an App's task, which the copies of an operation share.
+    Calls(Arc<[TaskCall]>),
     /// The handle of an App's job.
     Job(JobHandle),
     /// A hold of any client, as [`Client::provided_hold`](crate::Client::provided_hold) returns it.
@@ -95,6 +98,7 @@ impl Argument {
             Kind::AclList => return self.check_type(arg, matches!(self, Self::Acl(_))),
             Kind::AuthList => return self.check_type(arg, matches!(self, Self::Credentials(_))),
             Kind::Template => return self.check_type(arg, matches!(self, Self::Template(_))),
+            Kind::Calls => return self.check_type(arg, matches!(self, Self::Calls(_))),
             Kind::Job => return self.check_type(arg, matches!(self, Self::Job(_) | Self::Text(_))),
             Kind::Hold => return self.check_type(arg, matches!(self, Self::Hold(_))),
             Kind::I32 => (i32::MIN.into(), i32::MAX.into()),
@@ -131,6 +135,7 @@ impl Argument {
             Argument::Absent
             | Argument::MultiOps(_)
             | Argument::Template(_)
+            | Argument::Calls(_)
             | Argument::Job(_)
             | Argument::Hold(_) => Json::Null,
             Argument::Text(text) => json!(text),
@@ -488,6 +493,13 @@ impl RecipeCall {
         match self.take("template") {
             Argument::Template(template) => Ok(template),
             _ => Err(self.wrong_type("template", "a template")),
+        }
+    }
+
+    pub(crate) fn calls(&mut self) -> Result<Arc<[TaskCall]>, Error> {
+        match self.take("calls") {
+            Argument::Calls(calls) => Ok(calls),
+            _ => Err(self.wrong_type("calls", "a list of calls")),
         }
     }
 

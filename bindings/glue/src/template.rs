@@ -1,9 +1,13 @@
 //! The templates of an App's tasks, and the operation that submits their calls.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use pinfold_recipes::TaskOptions;
-use pinfold_recipes::internal::{Calls, JobBatch, Retention};
-pub use pinfold_recipes::internal::{Dialect, SubmitOnce, Template, Templates};
+pub use pinfold_recipes::internal::{
+    CallInput, Dialect, SubmitOnce, TaskCall, Template, Templates,
+};
+use pinfold_recipes::internal::{JobBatch, Retention};
 
 use crate::argument::task_id;
 use crate::{Error, Op, RecipeCall};
@@ -53,7 +57,7 @@ pub(crate) fn jobs(op: Op) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
 
 pub(crate) fn job_batch(call: &mut RecipeCall) -> Result<JobBatch, Error> {
     let (template, calls) = calls(call)?;
-    Ok(template.batch(&calls)?)
+    Ok(template.batch(&calls, &call.strings("receipts")?, call.boolean("is_many")?)?)
 }
 
 fn submission(op: Op) -> Result<RecipeCall, Error> {
@@ -63,15 +67,6 @@ fn submission(op: Op) -> Result<RecipeCall, Error> {
     }
 }
 
-fn calls(call: &mut RecipeCall) -> Result<(Template, Calls), Error> {
-    let calls = Calls {
-        payloads: call.payloads("payloads")?,
-        keys: call.strings("keys")?,
-        inputs: call.strings("inputs")?,
-        metadata: call.strings("metadata")?,
-        receipts: call.strings("receipts")?,
-        is_many: call.boolean("is_many")?,
-        id: call.text("id")?,
-    };
-    Ok((call.template()?, calls))
+fn calls(call: &mut RecipeCall) -> Result<(Template, Arc<[TaskCall]>), Error> {
+    Ok((call.template()?, call.calls()?))
 }

@@ -10,7 +10,7 @@ use pinfold_glue::{Acl, Argument, Error, Id, MultiOp, ReadOp};
 
 use crate::client::NativeClient;
 use crate::job_handle::NativeJobHandle;
-use crate::template::NativeTemplate;
+use crate::template::{self, NativeTemplate};
 
 /// An ACL entry, passed as `[perms, scheme, id]`.
 pub(crate) type AclEntry = (i32, String, String);
@@ -95,6 +95,7 @@ pub(crate) fn convert_argument(
             let template = ClassInstance::<NativeTemplate>::from_unknown(value)?;
             Argument::Template(template.inner.resolve())
         }
+        Kind::Calls => Argument::Calls(template::calls(value)?.into()),
         Kind::Job if value.get_type()? == ValueType::String => {
             Argument::Text(String::from_unknown(value)?)
         }

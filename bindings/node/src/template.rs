@@ -2,11 +2,14 @@
 //!
 //! A mistake in a definition is thrown as a plain `Error`, which the caller gives a subject.
 
-use napi::bindgen_prelude::{Either, Unknown};
+use napi::ValueType;
+use napi::bindgen_prelude::{Either, FromNapiValue, Unknown};
 use napi_derive::napi;
 use pinfold_glue::Op;
 use pinfold_glue::app::Error;
-use pinfold_glue::template::{self, Dialect, SUBMIT, SubmitOnce, Template, Templates};
+use pinfold_glue::template::{
+    self, CallInput, Dialect, SUBMIT, SubmitOnce, TaskCall, Template, Templates,
+};
 
 use crate::argument::convert_arguments;
 use crate::error::{ErrorFields, catch_panic, to_fields};
@@ -145,6 +148,39 @@ impl NativeCallReceipts {
 pub struct Taken {
     /// The receipt of each call.
     pub receipts: Vec<String>,
+}
+
+/// An input of a call, passed as `[pointer, job, is_outcome]`.
+type InputEntry = (String, String, bool);
+
+/// A call, passed as `[payload, keys, inputs, metadata]`. A part that is empty is `undefined`.
+type CallEntry =
+    (String, Option<Vec<String>>, Option<Vec<InputEntry>>, Option<Vec<(String, String)>>);
+
+/// Converts a list of calls. A call that has only a payload is passed as that string, because
+/// reading each element of an array is a call into the engine.
+pub(crate) fn calls(list: Unknown<'_>) -> napi::Result<Vec<TaskCall>> {
+    let list = Vec::<Unknown<'_>>::from_unknown(list)?;
+    let mut calls = Vec::with_capacity(list.len());
+    for call in list {
+        let (payload, keys, inputs, metadata) = if call.get_type()? == ValueType::String {
+            (String::from_unknown(call)?, None, None, None)
+        } else {
+            CallEntry::from_unknown(call)?
+        };
+        calls.push(TaskCall {
+            payload: payload.into(),
+            keys: keys.unwrap_or_default(),
+            inputs: inputs.map(|list| list.into_iter().map(input).collect()).unwrap_or_default(),
+            metadata,
+            id: String::new(),
+        });
+    }
+    Ok(calls)
+}
+
+fn input((pointer, job, is_outcome): InputEntry) -> CallInput {
+    CallInput { pointer, job, is_outcome }
 }
 
 fn inner(template: Option<&NativeTemplate>) -> Option<Template> {

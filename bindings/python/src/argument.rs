@@ -13,7 +13,7 @@ use pyo3::types::{PyByteArray, PyBytes, PyMapping, PyMemoryView, PyString, PyTup
 use crate::job_handle::JobHandle;
 use crate::multi;
 use crate::provided_hold::ProvidedHold;
-use crate::template::Template;
+use crate::template::{self, Template};
 
 /// Converts a `bytes`, `bytearray` or `memoryview` object to znode data.
 ///
@@ -91,6 +91,7 @@ pub(crate) fn convert_argument(arg: &Arg, value: &Bound<'_, PyAny>) -> PyResult<
         }
         Kind::MultiOps => Argument::MultiOps(multi::ops(value)?),
         Kind::Template => Argument::Template(value.cast::<Template>()?.get().0.resolve()),
+        Kind::Calls => Argument::Calls(template::calls(value)?.into()),
         Kind::Job if value.is_instance_of::<PyString>() => Argument::Text(value.extract()?),
         Kind::Job => Argument::Job(value.cast::<JobHandle>()?.get().0.clone()),
         Kind::Hold => Argument::Hold(Box::new(value.cast::<ProvidedHold>()?.get().0.clone())),

@@ -5,11 +5,14 @@
 use std::sync::{Mutex, MutexGuard};
 
 use pinfold_glue::app::Error;
-use pinfold_glue::template::{self, Dialect};
+use pinfold_glue::template::{self, CallInput, Dialect, TaskCall};
 use pinfold_system::internal::lock;
 use pyo3::exceptions::PyValueError;
+use pyo3::intern;
 use pyo3::prelude::*;
+use pyo3::types::{PyDict, PyList, PyTuple};
 
+use crate::argument::{data, properties};
 use crate::error::to_py_err;
 use crate::op::Op;
 
@@ -109,6 +112,52 @@ impl CallReceipts {
     fn give_back(&self, receipts: Vec<String>) {
         self.inner().give_back(&receipts);
     }
+}
+
+/// Converts a list of the package's `PreparedCall` tuples.
+pub(crate) fn calls(list: &Bound<'_, PyAny>) -> PyResult<Vec<TaskCall>> {
+    let list = list.cast::<PyList>()?;
+    let mut calls = Vec::with_capacity(list.len());
+    for fields in list {
+        calls.push(call(fields.cast::<PyTuple>()?)?);
+    }
+    Ok(calls)
+}
+
+/// Converts one call. Most calls have only a payload, so the other fields are first tested for
+/// being empty.
+fn call(fields: &Bound<'_, PyTuple>) -> PyResult<TaskCall> {
+    let payload = data(&*fields.get_borrowed_item(0)?)?;
+    let mut call = TaskCall { payload, ..TaskCall::default() };
+    let keys = fields.get_borrowed_item(1)?;
+    if keys.is_truthy()? {
+        for key in keys.cast::<PyList>()?.iter() {
+            call.keys.push(key.extract()?);
+        }
+    }
+    let outputs = fields.get_borrowed_item(2)?;
+    if outputs.is_truthy()? {
+        for (pointer, output) in outputs.cast::<PyDict>()?.iter() {
+            call.inputs.push(input(pointer.extract()?, &output)?);
+        }
+    }
+    let metadata = fields.get_borrowed_item(3)?;
+    if !metadata.is_none() {
+        call.metadata = Some(properties(&metadata)?);
+    }
+    let id = fields.get_borrowed_item(4)?;
+    if id.is_truthy()? {
+        call.id = id.extract()?;
+    }
+    Ok(call)
+}
+
+/// Converts one of the package's `Output` objects.
+fn input(pointer: String, output: &Bound<'_, PyAny>) -> PyResult<CallInput> {
+    let py = output.py();
+    let job = output.getattr(intern!(py, "_job"))?.getattr(intern!(py, "id"))?.extract()?;
+    let is_outcome = output.getattr(intern!(py, "_kind"))?.eq(intern!(py, "outcome"))?;
+    Ok(CallInput { pointer, job, is_outcome })
 }
 
 fn inner(template: Option<&Template>) -> Option<template::Template> {

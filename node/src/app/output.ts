@@ -61,14 +61,6 @@ export function sourceOf(value: unknown): Source | undefined {
   return typeof value === "object" && value !== null ? sources.get(value) : undefined;
 }
 
-/** Returns the inputs of a call in the form that the core accepts. */
-export function encodeInputs(inputs: readonly Input[]): string {
-  // Building the text is several times faster than an object with thousands of keys.
-  const place = ({ pointer, job, kind }: Input): string =>
-    `${JSON.stringify(pointer)}:${kind === "output" ? `"${job.id}"` : `{"outcome":"${job.id}"}`}`;
-  return `{${inputs.map(place).join(",")}}`;
-}
-
 /** Prepends `key` to the pointers of the inputs from index `first` on. */
 export function nestInputs(inputs: readonly Input[], first: number, key: string | number): void {
   const step = typeof key === "number" ? key : key.replaceAll("~", "~0").replaceAll("/", "~1");

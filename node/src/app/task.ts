@@ -14,7 +14,7 @@ import { storeOnce } from "./once";
 import { type CallOptions, checkJobOptions } from "./options";
 import { checkClient, isInSynchronousTransaction, type SqlClient } from "./outbox/driver";
 import type { Outboxes } from "./outbox/outbox";
-import { encodeInputs, type Input } from "./output";
+import type { Input } from "./output";
 import type { Conversions } from "./serializer";
 import { management, type TaskManagement } from "./task-management";
 import { checkHandler, computeKeys, passOptions, type Template, templates } from "./template";
@@ -282,15 +282,17 @@ export const SUBMIT = "task_submit";
 
 /** @internal Returns the arguments of {@link SUBMIT}. */
 export function submitArguments({ template, calls, receipts, isMany }: Batch): unknown[] {
-  const hasInputs = calls.some((call) => call.inputs.length > 0);
+  return [template.connection.root, template.native, calls.map(toEntry), receipts, isMany];
+}
+
+/** Returns a call in the form that the native module reads fastest. */
+function toEntry({ payload, keys, inputs, metadata }: Call): unknown {
+  if (keys.length === 0 && inputs.length === 0 && !metadata) return payload;
+  const toInput = ({ pointer, job, kind }: Input): unknown => [pointer, job.id, kind === "outcome"];
   return [
-    template.connection.root,
-    template.native,
-    calls.map((call) => Buffer.from(call.payload)),
-    calls[0]?.keys.length ? calls.flatMap((call) => call.keys) : [],
-    hasInputs ? calls.map((call) => encodeInputs(call.inputs)) : [],
-    calls[0]?.metadata ? calls.map((call) => JSON.stringify(call.metadata)) : [],
-    receipts,
-    isMany,
+    payload,
+    keys.length > 0 ? keys : undefined,
+    inputs.length > 0 ? inputs.map(toInput) : undefined,
+    metadata && Object.entries(metadata),
   ];
 }

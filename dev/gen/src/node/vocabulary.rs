@@ -305,6 +305,7 @@ fn field_type(kind: Kind) -> &'static str {
         | Kind::ReadOps
         | Kind::AuthList
         | Kind::Template
+        | Kind::Calls
         | Kind::Job
         | Kind::Hold => "unknown",
     }

@@ -54,7 +54,7 @@ pub(super) fn kind_name(kind: Kind, nullable: bool) -> &'static str {
         Kind::AuthList => "tuple[tuple[str, bytes], ...]",
         Kind::Stat => "Stat",
         Kind::NullableStat => "Stat | None",
-        Kind::Template | Kind::Job | Kind::Hold => "object",
+        Kind::Template | Kind::Calls | Kind::Job | Kind::Hold => "object",
     }
 }
 

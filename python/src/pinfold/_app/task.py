@@ -8,7 +8,6 @@ import json
 from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
 from contextlib import ExitStack, nullcontext
 from datetime import tzinfo
-from itertools import chain
 from typing import TYPE_CHECKING, Any, Generic, NamedTuple, ParamSpec, TypeVar, overload
 from weakref import WeakValueDictionary
 
@@ -21,7 +20,6 @@ from .connection import Call, complete, countdown
 from .job import Job
 from .json_form.output import Output
 from .json_form.signature import Signature
-from .json_form.values import dump
 from .options import TaskOptions, encode_needs, pass_options, refuse_retry_on, timeout_seconds
 from .outbox.libraries import AsyncConnection, AsyncpgConnection, is_async, require_await
 from .outbox.writing import submit_in
@@ -41,7 +39,7 @@ _linking: WeakValueDictionary[tuple[object, str], asyncio.Lock] = WeakValueDicti
 
 
 class PreparedCall(NamedTuple):
-    """A call that is ready to be sent."""
+    """A call that is ready to be sent. The native module reads its fields by position."""
 
     payload: bytes
     keys: list[str]
@@ -296,30 +294,10 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         self, calls: list[PreparedCall], receipts: list[str] | None = None, is_many: bool = False
     ) -> Op:
         """Returns the operation that submits calls, after :meth:`_link` has seen them."""
-        payloads, keys, outputs, metadata, ids = zip(*calls, strict=True)
-        return Op.recipe(
-            "task_submit",
-            self._app.root,
-            self._template,
-            payloads,
-            list(chain.from_iterable(keys)),
-            [_encode_inputs(it) for it in outputs] if any(outputs) else [],
-            [] if metadata[0] is None else [dump(it).decode() for it in metadata],
-            receipts,
-            is_many,
-            ids[0],
-        )
+        return Op.recipe("task_submit", self._app.root, self._template, calls, receipts, is_many)
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.name} in {self._app.root}>"
-
-
-def _encode_inputs(outputs: Mapping[str, Output]) -> str:
-    inputs = {
-        pointer: it._job.id if it._kind == "output" else {"outcome": it._job.id}
-        for pointer, it in outputs.items()
-    }
-    return dump(inputs).decode()
 
 
 class DefinedTask(RemoteTask[P, R]):

@@ -17,18 +17,13 @@ const ERROR_TYPES: Arg =
 static OPERATIONS: &[Operation] = &[
     Operation {
         name: "task_submit",
-        doc: "Submits calls of a task. Returns the ID of each job, and whether it existed. \
-              `Calls` in the core describes the arguments.",
+        doc: "Submits calls of a task. Returns the ID of each job, and whether it existed.",
         args: &[
             ROOT,
             arg("template", Kind::Template, "The task and its options."),
-            arg("payloads", Kind::BytesList, "The payloads."),
-            arg("keys", Kind::TextList, "The results of the key functions."),
-            arg("inputs", Kind::TextList, "The outputs among the arguments of each call."),
-            arg("metadata", Kind::TextList, "The metadata of each call, if hooks have set it."),
+            arg("calls", Kind::Calls, "The calls, each of which becomes a job."),
             opt("receipts", Kind::TextList, Default::Empty, "The receipts for `submit_once`."),
             opt("is_many", Kind::Bool, Default::Bool(false), "Whether this is `submit_many`."),
-            opt("id", Kind::Text, Default::Empty, "A framework's ID for the job."),
         ],
         result: "records",
         errors: &["INVALID_ARGUMENT"],

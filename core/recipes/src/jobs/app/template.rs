@@ -1,9 +1,9 @@
 //! The options of an App's tasks, for the SDKs in Python and Node.
 //!
 //! An SDK passes the options of a task once, as a JSON object with the names of the API table, and
-//! holds the resulting [`Template`]. A submit then passes only [`Calls`]. The SDK converts units,
-//! checks types, serialises arguments and calls the user's functions. Every other rule is here, and
-//! [`Dialect`] lists the rules in which the SDKs differ.
+//! holds the resulting [`Template`]. A submit then passes only a [`TaskCall`] for each job. The
+//! SDK converts units, checks types, serialises arguments and calls the user's functions. Every
+//! other rule is here, and [`Dialect`] lists the rules in which the SDKs differ.
 
 mod calls;
 mod canonical;
@@ -18,7 +18,7 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 use pinfold_client::Error;
 use pinfold_system::internal::lock;
 
-pub use self::calls::{Calls, SubmitOnce};
+pub use self::calls::{CallInput, SubmitOnce, TaskCall};
 pub use self::dialect::Dialect;
 use self::given::Given;
 pub use self::retention::Retention;

@@ -1,38 +1,44 @@
 //! Combines a template with the calls of one submit.
 
-use std::collections::BTreeMap;
-
 use bytes::Bytes;
 use pinfold_client::Error;
-use serde::Deserialize;
+use serde_json::{Value, json};
 
 use super::Template;
 use super::canonical::canonical;
 use super::dialect::Language;
 use crate::base::session::invalid_argument;
+use crate::jobs::app::handle::parse_job_id;
 use crate::jobs::model::options::TaskOptions;
 use crate::jobs::queue::batch::JobBatch;
 use crate::jobs::record::JobId;
 use crate::jobs::record::call_receipt::CallReceipts;
 
-/// The calls of one submit. Each list has an entry for every payload, or is empty.
-#[derive(Debug, Default)]
-pub struct Calls {
-    /// The payloads.
-    pub payloads: Vec<Bytes>,
-    /// For each call in turn, the results of the functions that [`Template::functions`] names.
-    /// That of `needs` is a JSON array.
+/// One call of a task, as an SDK has prepared it.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TaskCall {
+    /// The serialised arguments.
+    pub payload: Bytes,
+    /// The results of the functions that [`Template::functions`] names. That of `needs` is a JSON
+    /// array.
     pub keys: Vec<String>,
-    /// JSON objects from the pointer of each placeholder to a job's ID, or to `{"outcome": ID}`.
-    pub inputs: Vec<String>,
-    /// JSON objects that replace the template's metadata.
-    pub metadata: Vec<String>,
-    /// The names that [`SubmitOnce::take`] has returned.
-    pub receipts: Vec<String>,
-    /// Whether the calls come from `submit_many`.
-    pub is_many: bool,
+    /// The placeholders among the arguments.
+    pub inputs: Vec<CallInput>,
+    /// The metadata, if it replaces that of the template.
+    pub metadata: Option<Vec<(String, String)>>,
     /// A unique ID by which a framework finds the job. Unless empty, it replaces the stored key.
     pub id: String,
+}
+
+/// An argument that stands for the output or the outcome of another job.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CallInput {
+    /// The JSON pointer of the placeholder in the payload.
+    pub pointer: String,
+    /// The ID of the other job.
+    pub job: String,
+    /// Whether the call also accepts the failure of that job.
+    pub is_outcome: bool,
 }
 
 impl Template {
@@ -45,44 +51,48 @@ impl Template {
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if an option, a key, an input or the metadata is invalid.
-    pub fn jobs(&self, calls: &Calls) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
+    pub fn jobs(&self, calls: &[TaskCall]) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
         let shared = self.0.options.clone()?.name(&self.0.name);
-        let per_call = calls.keys.len() / calls.payloads.len().max(1);
-        let job = |(index, payload): (usize, &Bytes)| {
-            let keys = &calls.keys[index * per_call..][..per_call];
-            let mut options = self.with_keys(shared.clone(), keys)?.with_job_key(&self.0.name);
-            if !calls.id.is_empty() {
-                options = options.key(&calls.id);
+        let mut jobs = Vec::with_capacity(calls.len());
+        for (call, options) in calls.iter().zip(std::iter::repeat_n(shared, calls.len())) {
+            let mut options = self.with_keys(options, &call.keys)?.with_job_key(&self.0.name);
+            if !call.id.is_empty() {
+                options = options.key(&call.id);
             }
-            if let Some(inputs) = calls.inputs.get(index) {
-                options = with_inputs(options, inputs)?;
+            if !call.inputs.is_empty() {
+                options = with_inputs(options, &call.inputs)?;
             }
-            if let Some(metadata) = calls.metadata.get(index) {
-                options =
-                    options.metadata(parse::<BTreeMap<String, String>>("metadata", metadata)?);
+            if let Some(metadata) = &call.metadata {
+                options = options.metadata(metadata.iter().cloned());
             }
-            Ok((payload.clone(), options))
-        };
-        calls.payloads.iter().enumerate().map(job).collect()
+            jobs.push((call.payload.clone(), options));
+        }
+        Ok(jobs)
     }
 
-    /// Returns the batch that submits `calls`.
+    /// Returns the batch that submits `calls`. `receipts` is empty, or has the names that
+    /// [`SubmitOnce::take`] has returned. `is_many` says whether the caller is `submit_many`.
     ///
     /// # Errors
     /// Returns the errors of [`Template::jobs`]. Also returns `INVALID_ARGUMENT` if different calls
     /// have one key. Python rejects a constant key for any batch.
-    pub fn batch(&self, calls: &Calls) -> Result<JobBatch, Error> {
+    pub fn batch(
+        &self,
+        calls: &[TaskCall],
+        receipts: &[String],
+        is_many: bool,
+    ) -> Result<JobBatch, Error> {
         let dialect = self.0.dialect;
         let has_constant_key = self.0.given.is_set("key") && !self.0.given.is_function("key");
-        if calls.is_many && has_constant_key && dialect.language == Language::Python {
+        if is_many && has_constant_key && dialect.language == Language::Python {
             let problem = "submit_many needs a function as key, not a string";
             return Err(invalid_argument(format!("{}: {problem}", dialect.task(&self.0.name))));
         }
         let batch = JobBatch::new(self.jobs(calls)?)?;
-        if calls.receipts.is_empty() {
+        if receipts.is_empty() {
             return Ok(batch);
         }
-        let (own, foreign) = split_receipts(&calls.receipts);
+        let (own, foreign) = split_receipts(receipts);
         Ok(batch.with_receipts(&own)?.with_foreign_receipts(&foreign))
     }
 
@@ -129,17 +139,19 @@ impl SubmitOnce {
     ///
     /// # Errors
     /// Returns the errors of [`Template::jobs`].
-    pub fn take(&mut self, template: &Template, calls: &Calls) -> Result<Vec<String>, Error> {
+    pub fn take(&mut self, template: &Template, calls: &[TaskCall]) -> Result<Vec<String>, Error> {
         let language = template.0.dialect.language;
         let other = if language == Language::Python { Language::Node } else { Language::Python };
         let mut names = Vec::new();
-        for (index, (payload, options)) in template.jobs(calls)?.into_iter().enumerate() {
+        let has_inputs = calls.iter().any(|call| !call.inputs.is_empty());
+        for (call, (payload, options)) in calls.iter().zip(template.jobs(calls)?) {
+            let inputs = inputs_json(&call.inputs);
             let key = options.key.as_deref();
             let payload = String::from_utf8_lossy(&payload);
             let take = |receipts: &mut CallReceipts, language| {
-                let none = if language == Language::Node { "{}" } else { "" };
-                let inputs =
-                    canonical(calls.inputs.get(index).map_or(none, |inputs| inputs), language);
+                // Python's stored names have no object unless a call of the submit has inputs.
+                let has_object = has_inputs || language == Language::Node;
+                let inputs = if has_object { canonical(&inputs, language) } else { String::new() };
                 let name = &template.0.name;
                 let payload = canonical(&payload, language);
                 receipts.take(name, key.unwrap_or(""), payload.as_bytes(), &inputs, &options.after)
@@ -165,28 +177,56 @@ fn split_receipts(receipts: &[String]) -> (Vec<String>, Vec<String>) {
     pairs.map(|(own, foreign)| (own.to_owned(), foreign.to_owned())).unzip()
 }
 
-fn with_inputs(options: TaskOptions, object: &str) -> Result<TaskOptions, Error> {
-    #[derive(Deserialize)]
-    #[serde(untagged)]
-    enum Input {
-        Output(String),
-        Outcome { outcome: String },
-    }
-    let id = |job: &str| {
-        JobId::parse(job).ok_or_else(|| invalid_argument(format!("invalid job ID {job:?}")))
-    };
+fn with_inputs(options: TaskOptions, inputs: &[CallInput]) -> Result<TaskOptions, Error> {
     let mut outputs = Vec::new();
     let mut outcomes = Vec::new();
-    for (pointer, input) in parse::<rustc_hash::FxHashMap<String, Input>>("inputs", object)? {
-        match input {
-            Input::Output(job) => outputs.push((pointer, id(&job)?)),
-            Input::Outcome { outcome } => outcomes.push((pointer, id(&outcome)?)),
-        }
+    for CallInput { pointer, job, is_outcome } in inputs {
+        let list = if *is_outcome { &mut outcomes } else { &mut outputs };
+        list.push((pointer, parse_job_id(job)?));
     }
     Ok(options.inputs(outputs).outcomes(outcomes))
 }
 
-fn parse<'a, T: Deserialize<'a>>(subject: &str, json: &'a str) -> Result<T, Error> {
-    serde_json::from_str(json)
-        .map_err(|error| invalid_argument(format!("invalid {subject}: {error}")))
+/// Returns the inputs in the form that the names of stored receipts digest.
+fn inputs_json(inputs: &[CallInput]) -> String {
+    let entry = |CallInput { pointer, job, is_outcome }: &CallInput| {
+        (pointer.clone(), if *is_outcome { json!({ "outcome": job }) } else { json!(job) })
+    };
+    inputs.iter().map(entry).collect::<Value>().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Dialect, Templates};
+    use super::*;
+
+    /// Returns the start of the digests of each call's receipt, for Python and for Node.
+    fn digests(calls: &[TaskCall]) -> Vec<String> {
+        let app = Templates::new(&Dialect::PYTHON, "{}", None).unwrap();
+        let template = app.template(vec!["add".to_owned()], "{}", None).unwrap();
+        let receipts = SubmitOnce::new(JobId::from_sequence(0)).take(&template, calls).unwrap();
+        let names = receipts.iter().flat_map(|receipt| receipt.split(' '));
+        names.map(|name| name["t-0000000000/".len()..][..8].to_owned()).collect()
+    }
+
+    /// Receipts are stored data, so an attempt must find those of an earlier release.
+    #[test]
+    fn receipts_have_their_stored_names() {
+        let input = |pointer: &str, job: &str, is_outcome| CallInput {
+            pointer: pointer.to_owned(),
+            job: job.to_owned(),
+            is_outcome,
+        };
+        let plain = TaskCall { payload: r#"{"args":[1]}"#.into(), ..TaskCall::default() };
+        let linked = TaskCall {
+            payload: r#"{"args":[null,null]}"#.into(),
+            inputs: vec![
+                input("/args/0", "t-0000000001", false),
+                input("/args/1", "t-0000000002", true),
+            ],
+            ..TaskCall::default()
+        };
+        assert_eq!(digests(std::slice::from_ref(&plain)), ["a2ca1519", "b2922b81"]);
+        assert_eq!(digests(&[plain, linked]), ["4295fc9e", "b2922b81", "80779d44", "36c94e5a"]);
+    }
 }
