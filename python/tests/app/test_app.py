@@ -61,8 +61,7 @@ def eventually(read: Callable[[], T]) -> T:
 def test_fixture_runs_an_application(pinfold_worker: Callable[[pinfold.App], None]) -> None:
     pinfold_worker(sample_tasks.app)
     job = sample_tasks.double_twice.submit(Price(Decimal("1.5")))
-    found = sample_tasks.double_twice.job(job.id)
-    assert job.result() == despite_load(lambda: found.result(0)) == Price(Decimal(6))
+    assert job.result() == sample_tasks.double_twice.job(job.id).result(0) == Price(Decimal(6))
     assert sample_tasks.app.job(job.id).result() == {"amount": "6.0"}
     assert (job.status().state, job.progress(), job.cancel()) == ("done", None, False)
     job = sample_tasks.describe.submit()

@@ -39,6 +39,17 @@ def test_timeouts_hold_while_the_server_does_not_respond() -> None:
         app.close()
 
 
+def test_timeout_of_zero_finds_a_result_over_a_slow_link() -> None:
+    with pinfold.Server() as server, closing(pinfold.App("/shop", server.address)) as app:
+        echo = app.task(name="echo")(lambda text: text)
+        with app.worker():
+            job = echo.submit("a")
+            job.result()
+        server.delay_link(400)
+        assert echo.job(job.id).result(timeout=0) == "a"
+        server.delay_link(0)
+
+
 def test_task_refuses_the_job_of_another_task(hosts: str) -> None:
     with closing(pinfold.App("/shop", hosts)) as app:
         thumbnail, reset = (app.task(lambda: "link", name=it) for it in ("thumbnail", "reset"))

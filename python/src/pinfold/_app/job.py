@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import AsyncIterator, Iterator
+from contextlib import suppress
 from functools import cached_property
 from typing import Any, Generic, TypeAlias, TypeVar, cast
 
 from .._client.duration import Duration, to_seconds
 from .._client.limit import milliseconds
 from .._native import JobHandle, Op
-from .._vocabulary import TaskFailedError, TaskStatus
+from .._vocabulary import CallTimeoutError, TaskFailedError, TaskStatus
 from .connection import Call, Connection, Endpoint, TimedCall, complete, in_any_session, within
 from .importing import refuse_during_import
 from .job_info import ERROR_TYPE, JobFailure, JobInfo, WorkflowCounts, to_job_info
@@ -264,11 +265,18 @@ class Job(Generic[R_co]):
         timeout_ms = milliseconds(to_seconds(timeout))
         if timeout_ms < 0 and isinstance(self._connection, Connection):
             refuse_during_import("job.result()")
-        data, failure = await call(self._op("result", timeout_ms), None)
+        data, failure = await self._outcome_within(call, timeout_ms)
         if failure is not None:
             raise self._failed(json.loads(failure))
         result: R_co = self._signature.decode_result(data)
         return result
+
+    async def _outcome_within(self, call: Call, timeout_ms: int) -> Any:
+        if timeout_ms == 0:
+            # Like any call with a timeout of 0, this gets a few round trips, however slow they are.
+            with suppress(CallTimeoutError):
+                return await call(self._op("result", -1), 0)
+        return await call(self._op("result", timeout_ms), None)
 
     def _failed(self, job: dict[str, str]) -> JobFailedError:
         """Returns the error for the core's description of a failed job."""
