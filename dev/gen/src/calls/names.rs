@@ -61,7 +61,8 @@ const EXCEPTIONS: &[(&str, &[&str], &[&str])] = &[
     ("tree_put", &["put_data"], &["putData"]),
 ];
 
-/// The operations that Python and Node call on behalf of an iterator, a handler or an App.
+/// The operations without a method in Python and Node, where an iterator, a handler or an App does
+/// their work.
 const IMPLICIT: &[&str] = &[
     "election_end_terms",
     "election_next_term",
