@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-pub use self::named::{NamedOptions, WORK_HOSTS};
+pub use self::named::{DEFAULT_HOSTS, NamedOptions, WORK_HOSTS};
 use crate::{Acl, ClientBuilder, Options, Sasl, Tls, Verify};
 
 /// The largest value of an option that the protocol stores as a signed 32-bit integer.

@@ -13,7 +13,8 @@ use serde_json::{Map, Value as Json, json};
 use super::{Settings, text};
 use crate::{Acl, ClientBuilder, Error, ErrorKind, Options, Sasl};
 
-const DEFAULT_HOSTS: &str = "127.0.0.1:2181";
+/// The servers of a client that is given none.
+pub const DEFAULT_HOSTS: &str = "127.0.0.1:2181";
 
 /// The variable that `pinfold work` sets if its command line names the servers.
 pub const WORK_HOSTS: &str = "PINFOLD_WORK_HOSTS";

@@ -2,8 +2,7 @@
 
 use std::collections::BTreeSet;
 
-/// The servers of an App that is given none.
-const DEFAULT_HOSTS: &str = "127.0.0.1:2181";
+use pinfold_client::settings::DEFAULT_HOSTS;
 
 /// Returns a text that is equal for two spellings of one queue. It ignores the order of the
 /// servers, spaces, and the division of the path into a chroot and a root.
