@@ -56,7 +56,7 @@ class Held(_recipes.Held):
         """
         await self._over.next(timeout)
         if self.reason is None and not self._released and not self.held:
-            # By the process's own clock; the event is on its way.
+            # The local clock shows the loss before its event arrives.
             return "its session may be over"
         return self.reason or ""
 
@@ -282,7 +282,7 @@ class _Background(_recipes.Recipe):
         return self if self._started and not self._over.has_ended else await self.start()
 
     async def __aexit__(self, *_: object) -> None:
-        # What has ended by itself needs no end.
+        # The recipe may already have ended.
         with suppress(InvalidHandleError, ClosedError):
             await self._leave()
 
@@ -318,7 +318,7 @@ class Master(_Background, _recipes.Master):
             if _is_cancelled() or self._over.has_ended:
                 raise
             self._failed(task, error)
-        # One that is stopped meanwhile gives nothing to anybody.
+        # The master may have stopped while the strategy ran.
         with suppress(InvalidHandleError, ClosedError):
             await self.assign(task.task, chosen)
 

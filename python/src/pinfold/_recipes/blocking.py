@@ -256,7 +256,7 @@ class _Background(_recipes.Recipe):
         return self if self._started and not self._over.has_ended else self.start()
 
     def __exit__(self, *_: object) -> None:
-        # What has ended by itself needs no end.
+        # The recipe may already have ended.
         with suppress(InvalidHandleError, ClosedError):
             self._leave()
 
@@ -276,9 +276,9 @@ class Master(_Background, _recipes.Master):
         try:
             chosen = one_of(workers, CoroutineRunner().resolve(strategy(task, workers)))
         except BaseException as error:
-            # Also SystemExit, which ends no more than this choice on a thread of callbacks.
+            # This includes SystemExit, which must not end the callback thread.
             self._failed(task, error)
-        # One that is stopped meanwhile gives nothing to anybody.
+        # The master may have stopped while the strategy ran.
         with suppress(InvalidHandleError, ClosedError):
             self.assign(task.task, chosen)
 
@@ -300,22 +300,22 @@ class Worker(_Background, _recipes.Worker):
         run_blocking(self, grace)
 
     def _assigned(self, assignment: Assignment) -> None:
-        # A thread each, and a daemon: a handler that hangs keeps neither the next task waiting nor
-        # the program from ending.
+        # Each handler has a daemon thread, so one that hangs blocks neither the next job nor the
+        # exit of the program.
         name = f"pinfold-{self.id}-{assignment.task}"
         work = (self._work, assignment)
         thread = threading.Thread(target=copy_context().run, args=work, name=name, daemon=True)
         try:
             thread.start()
         except RuntimeError as error:
-            # The system gives no more threads.
+            # The system cannot start another thread.
             self._report(assignment, assignment._failure(error))
 
     def _work(self, assignment: Assignment) -> None:
         try:
             op = assignment._completion(assignment._runner.resolve(self._call(assignment)))
         except BaseException as error:
-            # Also SystemExit, which would end this thread without a word.
+            # This includes SystemExit, which would otherwise end the thread silently.
             op = assignment._failure(error)
         self._report(assignment, op)
 
