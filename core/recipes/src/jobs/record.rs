@@ -504,8 +504,10 @@ pub(crate) struct IdHead {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
-    use crate::base::payload::encode;
+    use crate::base::payload::{decode, encode};
     use crate::base::registration::validate_id;
 
     #[test]

@@ -49,6 +49,8 @@ pub(super) fn json_prefix_len(chars: impl Iterator<Item = char>, mut room: usize
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::base::payload::encode;
+    use crate::jobs::record::DeadHead;
 
     #[test]
     fn reason_is_truncated_at_a_char_boundary() {
