@@ -85,11 +85,7 @@ function warning(client, text) {
 test("stalled workers and tasks log a warning", async (t) => {
   const [client, other] = [await connect(t), await connect(t)];
   const at = await room(client);
-  const texts = [
-    /no master is running/,
-    /needs a unique name/,
-    /a submitted job is still waiting/,
-  ];
+  const texts = [/no master is running/, /needs a unique name/, /a submitted job is still waiting/];
   const warnings = Promise.all(texts.map((text) => warning(client, text)));
   const abort = new AbortController();
   const options = { id: "host", signal: abort.signal };

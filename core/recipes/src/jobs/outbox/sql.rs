@@ -519,7 +519,7 @@ mod tests {
         let columns: Vec<_> = names.filter(|name| name.starts_with(char::is_lowercase)).collect();
         assert_eq!(
             columns.join(" "),
-            "seq id queue job payload options key_hash max_waiting size created_ms error"
+            "seq id queue task payload options key_hash max_waiting size created_ms error"
         );
     }
 }

@@ -42,7 +42,7 @@ pub const MAX_SCHEDULED_PAYLOAD: usize = 500_000;
 ///
 /// // Other languages pass a definition as JSON, in which null means the same as a missing field.
 /// let from_json: ScheduleDefinition = pinfold_recipes::from_json(br#"{
-///     "name": "nightly", "job": "report", "payload": "{}",
+///     "name": "nightly", "task": "report", "payload": "{}",
 ///     "cron": "30 2 * * *", "zone": "Europe/Berlin", "every_ms": null,
 ///     "missed": "skip", "skip_overlap": true, "options": {"max_attempts": 5}
 /// }"#)?;
