@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::{BoxFuture, Either, select};
 use pinfold_client::{Error, ErrorCode, ErrorKind};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::failed_job::FailedJob;
 use super::store::{JobChange, JobStore, NextReport};
@@ -16,7 +16,7 @@ use crate::base::session::invalid_argument;
 use crate::jobs::inspect::JobView;
 use crate::jobs::model::workflow::WorkflowCounts;
 use crate::jobs::queue::results::parse_result;
-use crate::{JobId, JobStatus, Place};
+use crate::{JobId, JobStatus, Place, TaskQueue};
 
 /// How long to look for the reason why a job has not finished in time.
 const EXPLANATION_TIMEOUT: Duration = Duration::from_millis(500);
@@ -154,20 +154,9 @@ impl JobHandle {
             let (JobStore::Servers(queue), Some(limit)) = (&*store, limit) else {
                 return self.wait(store).await;
             };
-            let mut second = JobStore::Servers(queue);
-            let mut wait = pin!(self.wait(store));
-            if let Ok(outcome) = timeout(limit, &mut wait).await {
-                return outcome;
-            }
-
-            // The wait continues, because a short limit can pass while the result is on its way.
             let mut state = "its state is unknown, because no server responds".to_owned();
-            let explain = Box::pin(self.explain(&mut second, &mut state));
-            match timeout(EXPLANATION_TIMEOUT, select(wait, explain)).await {
-                Ok(Either::Left((outcome, _)) | Either::Right((Some(outcome), _))) => {
-                    return outcome;
-                }
-                Ok(Either::Right((None, _))) | Err(_) => {}
+            if let Some(outcome) = self.wait_for(queue, limit, &mut state).await {
+                return outcome;
             }
             let (id, seconds) = (&self.id, limit.as_secs_f64());
             let message = format!("job {id} did not finish within {seconds} s: {state}");
@@ -175,11 +164,45 @@ impl JobHandle {
         })
     }
 
-    async fn wait(&self, store: &mut JobStore<'_>) -> Result<JobOutcome, Error> {
-        match self.check_task(store).await {
-            Err(error) if error.is(ErrorCode::SessionExpired) => self.check_task(store).await?,
-            checked => checked?,
+    /// Waits for at most `limit`, and then explains the job in `state`. Returns `None` if the call
+    /// ends with a timeout.
+    async fn wait_for(
+        &self,
+        queue: &TaskQueue,
+        limit: Duration,
+        state: &mut String,
+    ) -> Option<Result<JobOutcome, Error>> {
+        let (mut store, mut second) = (JobStore::Servers(queue), JobStore::Servers(queue));
+        let total = limit.saturating_add(EXPLANATION_TIMEOUT);
+        let began = Instant::now();
+        // The wait and the explanation both need the check, so it precedes them.
+        if let Err(error) = timeout(total, self.check_in_any_session(&mut store)).await.ok()? {
+            return Some(Err(error));
         }
+        let spent = began.elapsed();
+
+        let mut wait = pin!(self.wait(&mut store));
+        if let Ok(outcome) = timeout(limit.saturating_sub(spent), &mut wait).await {
+            return Some(outcome);
+        }
+        // The wait continues, because a short limit can pass while the result is on its way.
+        let overtime = total.saturating_sub(spent).min(EXPLANATION_TIMEOUT);
+        let explain = Box::pin(self.explain(&mut second, state));
+        match timeout(overtime, select(wait, explain)).await.ok()? {
+            Either::Left((outcome, _)) => Some(outcome),
+            Either::Right((outcome, _)) => outcome,
+        }
+    }
+
+    async fn check_in_any_session(&self, store: &mut JobStore<'_>) -> Result<(), Error> {
+        match self.check_task(store).await {
+            Err(error) if error.is(ErrorCode::SessionExpired) => self.check_task(store).await,
+            checked => checked,
+        }
+    }
+
+    async fn wait(&self, store: &mut JobStore<'_>) -> Result<JobOutcome, Error> {
+        self.check_in_any_session(store).await?;
         let read = store.final_record(&self.id).await;
         let (kind, record) = read.map_err(|error| self.reword(store, error))?;
         let (finished, _) = parse_result(self.id.clone(), kind, &record);
