@@ -170,7 +170,7 @@ export function describeThrown(thrown: unknown): string {
   const { message } = Object(thrown) as { message?: unknown };
   if (typeof message === "string") return message.toWellFormed();
   const shown = typeof thrown === "object" && thrown !== null ? "an object" : inspect(thrown);
-  return `the handler threw ${shown} instead of an Error`;
+  return `the handler threw ${shown} instead of an Error`.toWellFormed();
 }
 
 /** Returns the failure for invalid JSON, which another attempt would only repeat. */

@@ -109,3 +109,13 @@ inBothModes("middleware reads the arguments and the result", {}, (app) => {
     assert.deepEqual(seen, [[1, 2], 3]);
   };
 });
+
+inBothModes("a retry with an unusable delay still ends its attempt", {}, (app) => {
+  const flaky = app.task("flaky", (delayMs) => {
+    if (currentTask().attempt === 1) throw Object.assign(new RetryError(0), { delayMs });
+    return currentTask().attempt;
+  });
+  return async () => {
+    for (const delayMs of [1.5, -1]) assert.equal(await (await flaky.submit(delayMs)).result(), 2);
+  };
+});

@@ -189,7 +189,14 @@ pub(super) fn outcome(verb: &str, call: &mut RecipeCall) -> Result<HandlerOutcom
     let ((failure, trace), delay_ms) = match verb {
         "complete" => return Ok(HandlerOutcome::Done(call.bytes("result")?)),
         "release" => return Ok(HandlerOutcome::GivenBack),
-        "settle" => return Ok(from_json::<HandlerEnding>(call.text("ending")?.as_bytes())?.into()),
+        "settle" => match from_json::<HandlerEnding>(call.text("ending")?.as_bytes()) {
+            Ok(ending) => return Ok(ending.into()),
+            // The attempt must still end, or the job would keep its slot.
+            Err(error) => {
+                let reason = format!("cannot report how the handler ended: {error}");
+                ((reason.into(), String::new()), None)
+            }
+        },
         "fail" => (failure(call)?, None),
         "retry" => {
             let failure = (call.text("reason")?.into(), call.text("trace")?);

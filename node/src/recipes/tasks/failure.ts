@@ -74,7 +74,7 @@ export function endingOf(
       ...failed(describe(cause), unlisted.length === 0 && !(cause instanceof FatalError)),
       trace: trace(thrown),
       error_type: isError(cause) ? String(errorType(cause)).toWellFormed() : "",
-      delay_ms: cause instanceof RetryError ? cause.delayMs : null,
+      delay_ms: cause instanceof RetryError ? Math.ceil(cause.delayMs) : null,
     };
   } catch {
     // Inspecting a value such as a revoked proxy throws. The attempt must still fail.
