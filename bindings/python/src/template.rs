@@ -138,7 +138,11 @@ fn call(fields: &Bound<'_, PyTuple>) -> PyResult<TaskCall> {
     let outputs = fields.get_borrowed_item(2)?;
     if outputs.is_truthy()? {
         for (pointer, output) in outputs.cast::<PyDict>()?.iter() {
-            call.inputs.push(input(pointer.extract()?, &output)?);
+            let pointer = pointer.extract().map_err(|error: PyErr| {
+                let message = format!("invalid key above a job's output: {error}");
+                to_py_err(fields.py(), &pinfold_glue::Error::invalid_argument(message))
+            })?;
+            call.inputs.push(input(pointer, &output)?);
         }
     }
     let metadata = fields.get_borrowed_item(3)?;

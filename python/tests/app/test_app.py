@@ -111,6 +111,12 @@ def test_retry_replaces_the_backoff(app: pinfold.App) -> None:
             despite_load(partial(job.result, timeout=0))
 
 
+def test_reason_of_a_cancellation_can_be_none(app: pinfold.App) -> None:
+    job = app.remote("absent").submit()
+    assert job.cancel(None)
+    assert job.info().state == "cancelled"
+
+
 def test_plain_worker_accepts_retry(hosts: str) -> None:
     def handle(assignment: pinfold.Assignment) -> bytes:
         if assignment.attempt == 1:

@@ -9,7 +9,8 @@ pub(in crate::api) static APP: Recipe =
     Recipe { name: "app", doc: "The jobs, tasks and schedules of an App.", operations: OPERATIONS };
 
 const JOB: Arg = arg("job", Kind::Job, "The job, and the task to which it must belong.");
-const REASON: Arg = arg("reason", Kind::Text, "The reason to store with each cancelled job.");
+const REASON: Arg =
+    opt("reason", Kind::Text, Default::Empty, "The reason to store with each cancelled job.");
 const NAMES: Arg = arg("names", Kind::TextList, "The name of the task, and its aliases.");
 const ERROR_TYPES: Arg =
     arg("error_types", Kind::TextList, "The types of the jobs' last errors, or empty for all.");
