@@ -29,7 +29,7 @@ class MisuseTest {
                 assertRejects("negative") {
                     client.create("/a", mode = CreateMode.PERSISTENT_WITH_TTL, ttl = (-1).seconds)
                 }
-                assertRejects("lease") { Semaphore(client, "/s", permits = 0).acquire() }
+                assertRejects("permit") { Semaphore(client, "/s", permits = 0).acquire() }
                 assertRejects("permits") { Semaphore(client, "/s", permits = -1).acquire() }
                 assertRejects("capacity") { Worker.start(client, "/app", capacity = -1) { null } }
                 assertRejects("handler") { Worker.start(client, "/app", emptyMap()) }
