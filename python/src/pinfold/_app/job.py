@@ -272,8 +272,8 @@ class Job(Generic[R_co]):
         return result
 
     async def _outcome_within(self, call: Call, timeout_ms: int) -> Any:
-        if timeout_ms == 0:
-            # Like any call with a timeout of 0, this gets a few round trips, however slow they are.
+        if timeout_ms == 0 and call == self._connection.call_blocking:
+            # Any blocking call with a timeout of 0 gets a few round trips, however slow they are.
             with suppress(CallTimeoutError):
                 return await call(self._op("result", -1), 0)
         return await call(self._op("result", timeout_ms), None)
