@@ -344,7 +344,7 @@ test("a strategy of one's own", async (t) => {
   assert.equal((await queue.result(task)).worker, "w1");
   const waiting = { task, priority: 0, attempt: 1, needs: [], size: 4 };
   assert.deepEqual(asked[0], [waiting, [{ worker: "w0", load: 0, capacity: 1, abilities: [] }]]);
-  const known = "somebody is none of the workers that could have the task";
+  const known = "somebody is not an eligible worker for the job";
   assert.deepEqual(errors, ["no idea", known]);
   await master.stop();
 });

@@ -171,7 +171,7 @@ async def test_a_strategy_that_fails(
         assert (await settle(queue.result(task, timeout=20))).worker == "w"
         assert [record.exc_info[1].args[0] for record in caplog.records] == [
             "no idea",
-            "the strategy chose 'somebody', which is not an eligible worker for the task",
+            "the strategy chose 'somebody', which is not an eligible worker for the job",
         ]
         await settle(master.stop())
 
@@ -273,7 +273,7 @@ async def test_what_was_raised_is_in_the_log_and_in_the_letter(
         assert letter.trace.count("def ") == 0
         assert "in missing" in letter.trace
         assert "in missing" in repr(letter)
-        assert f"attempt 1 of task {task} failed on worker w" in caplog.text
+        assert f"attempt 1 of job {task} failed on worker w" in caplog.text
         assert "in missing" in caplog.text
         while (event := await settle(events.next())).kind is not RecipeEventKind.TASK_FAILED:
             pass

@@ -134,7 +134,7 @@ fn batch(
     let has_key = !call.is_empty_text("key");
     let options = task_options(call)?;
     if has_key && (count > 1 || keys.is_some()) {
-        let message = "key identifies a single task; pass one key per payload in keys instead";
+        let message = "key identifies a single job; pass one key per payload in keys instead";
         return Err(Error::invalid_argument(message));
     }
     let Some(keys) = keys else {
@@ -149,17 +149,17 @@ fn batch(
 }
 
 fn result(root: &str, done: JobResult, cause: Option<Cause>) -> Result<Value, Error> {
-    let task = done.job.to_string();
+    let job = done.job.to_string();
     match done.result {
         Ok(result) => Ok(Value::Record(Record::new([
-            ("task", Field::Text(task)),
+            ("task", Field::Text(job)),
             ("attempt", Field::Int(done.attempt)),
             ("worker", Field::Text(done.worker)),
             ("result", Field::Bytes(result)),
         ]))),
         Err(reason) => {
-            let path = Some(format!("{}/dead/{task}", root.trim_end_matches('/')));
-            let error = Error::new(code::TASK_FAILED, format!("task {task}: {reason}"));
+            let path = Some(format!("{}/dead/{job}", root.trim_end_matches('/')));
+            let error = Error::new(code::TASK_FAILED, format!("job {job}: {reason}"));
             Err(Error { path, task_cause: cause.map(Cause::as_str), ..error })
         }
     }
@@ -259,7 +259,7 @@ pub(crate) fn task_options(call: &mut RecipeCall) -> Result<TaskOptions, Error> 
     }
     let deserializer = MapDeserializer::<_, serde_json::Error>::new(values.into_iter());
     TaskOptions::deserialize(deserializer)
-        .map_err(|error| Error::invalid_argument(format!("invalid task option: {error}")))
+        .map_err(|error| Error::invalid_argument(format!("invalid job option: {error}")))
 }
 
 pub(super) fn task_ids(tasks: &[JobId]) -> Value {

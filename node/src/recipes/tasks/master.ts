@@ -171,7 +171,7 @@ export class Master extends Recipe {
     try {
       const chosen = await strategy(task, workers);
       if (chosen != null && !workers.some(({ worker }) => worker === chosen)) {
-        throw argument.invalid(`${String(chosen)} is none of the workers that could have the task`);
+        throw argument.invalid(`${String(chosen)} is not an eligible worker for the job`);
       }
       await assign(chosen);
     } catch (error) {

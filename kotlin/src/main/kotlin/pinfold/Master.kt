@@ -213,7 +213,7 @@ private class StrategyRunner(
             try {
                 choose(waitingTaskOf(task), workers.each(::freeWorkerOf))
             } catch (failure: Throwable) {
-                val message = "assignment strategy failed; task ${event.task} keeps waiting"
+                val message = "assignment strategy failed; job ${event.task} keeps waiting"
                 System.getLogger("pinfold").log(System.Logger.Level.WARNING, message, failure)
                 null
             }

@@ -29,7 +29,7 @@ public class FatalException(
  * counted.
  */
 public class GiveBackException(
-    message: String = "the handler returned the task to the queue",
+    message: String = "the handler returned the job to the queue",
 ) : Exception(message)
 
 /** A task that has been assigned to a [Worker]. */

@@ -30,4 +30,4 @@ def check_self_wait(client: Any, root: str, worker: str | None = None) -> None:
     # Ignore trailing slashes in the root, as the core does.
     is_same_queue = owner._client is client and owner.root.rstrip("/") == root.rstrip("/")
     if is_same_queue and worker in (None, owner.id):
-        raise WouldDeadlockError("a task handler cannot wait for its own task to finish")
+        raise WouldDeadlockError("a handler cannot wait for its own job to finish")

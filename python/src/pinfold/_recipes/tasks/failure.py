@@ -98,24 +98,24 @@ def ending_of(error: BaseException, unlisted: BaseException | None = None) -> En
 
 
 def log_failure(
-    logger: logging.Logger, error: BaseException, attempt: int, is_last: bool, task: str, where: str
+    logger: logging.Logger, error: BaseException, attempt: int, is_last: bool, job: str, where: str
 ) -> None:
     """Logs the exception of a handler. ``where`` ends the message.
 
-    On the last attempt, :class:`Retry` fails the task like any other exception.
+    On the last attempt, :class:`Retry` fails the job like any other exception.
     """
     decisive = _decisive(error)
     if isinstance(decisive, Retry) and not is_last:
-        logger.info("attempt %d of task %s asked for a retry %s", attempt, task, where)
+        logger.info("attempt %d of job %s asked for a retry %s", attempt, job, where)
     elif isinstance(decisive, Declined):
-        logger.warning("task %s was declined %s: %s", task, where, decisive)
+        logger.warning("job %s was declined %s: %s", job, where, decisive)
     elif not isinstance(decisive, GiveBack | Forward):
-        message = "attempt %d of task %s failed %s"
+        message = "attempt %d of job %s failed %s"
         try:
-            logger.error(message, attempt, task, where, exc_info=error)
+            logger.error(message, attempt, job, where, exc_info=error)
         except Exception:
             # The attempt must be settled even if its traceback cannot be formatted.
-            logger.error(message, attempt, task, f"{where}: {failure_reason(error)}")
+            logger.error(message, attempt, job, f"{where}: {failure_reason(error)}")
 
 
 def _decisive(error: BaseException, unlisted: BaseException | None = None) -> BaseException:

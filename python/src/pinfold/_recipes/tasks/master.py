@@ -49,7 +49,7 @@ class Master(Recipe):
 
     def _failed(self, task: WaitingTask, error: BaseException) -> None:
         """Logs an exception that a custom strategy raised."""
-        message = "the strategy of master %s raised an exception; task %s remains unassigned"
+        message = "the strategy of master %s raised an exception; job %s remains unassigned"
         logger.error(message, self.id, task.task, exc_info=error)
 
 
@@ -57,4 +57,4 @@ def one_of(workers: list[FreeWorker], chosen: str | None) -> str | None:
     """Returns ``chosen``, or raises :class:`ValueError` if it names an ineligible worker."""
     if chosen is None or any(worker.worker == chosen for worker in workers):
         return chosen
-    raise ValueError(f"the strategy chose {chosen!r}, which is not an eligible worker for the task")
+    raise ValueError(f"the strategy chose {chosen!r}, which is not an eligible worker for the job")

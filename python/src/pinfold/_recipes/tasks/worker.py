@@ -197,9 +197,9 @@ class Worker(Recipe):
     def _log_unreported(assignment: Assignment, error: Error) -> None:
         """Logs that the outcome of a handler was not recorded."""
         if isinstance(error, ClaimLostError) or assignment.reason is not None:
-            logger.info("task %s was given to another worker", assignment.task)
+            logger.info("job %s was given to another worker", assignment.task)
         else:
-            logger.warning("task %s could not be reported: %s", assignment.task, error)
+            logger.warning("job %s could not be reported: %s", assignment.task, error)
 
     def _ending(self, assignment: Assignment, error: BaseException) -> Ending:
         """Logs the exception of a handler, and describes it for the core."""
