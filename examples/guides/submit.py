@@ -1,4 +1,4 @@
-"""Submits two tasks, waits for their results and inspects the one that fails."""
+"""Submits two jobs, waits for their results and inspects the one that fails."""
 
 import os
 

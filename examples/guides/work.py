@@ -16,4 +16,4 @@ with pinfold.Client(hosts) as client, pinfold.Master(client, "/pictures", keep_r
 
     with worker:
         print("ready", flush=True)
-        worker.run()  # After a signal, running tasks get a grace period to finish.
+        worker.run()  # After a signal, running jobs get a grace period to finish.
