@@ -149,17 +149,17 @@ fn batch(
 }
 
 fn result(root: &str, done: JobResult, cause: Option<Cause>) -> Result<Value, Error> {
-    let job = done.job.to_string();
+    let task = done.job.to_string();
     match done.result {
         Ok(result) => Ok(Value::Record(Record::new([
-            ("task", Field::Text(job)),
+            ("task", Field::Text(task)),
             ("attempt", Field::Int(done.attempt)),
             ("worker", Field::Text(done.worker)),
             ("result", Field::Bytes(result)),
         ]))),
         Err(reason) => {
-            let path = Some(format!("{}/dead/{job}", root.trim_end_matches('/')));
-            let error = Error::new(code::TASK_FAILED, format!("job {job}: {reason}"));
+            let path = Some(format!("{}/dead/{task}", root.trim_end_matches('/')));
+            let error = Error::new(code::TASK_FAILED, format!("task {task}: {reason}"));
             Err(Error { path, task_cause: cause.map(Cause::as_str), ..error })
         }
     }
