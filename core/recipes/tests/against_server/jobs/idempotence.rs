@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use pinfold_client::{Acl, CreateMode};
+use pinfold_recipes::internal::promise_to_poll;
 use pinfold_recipes::{KeyUntil, TaskOptions, TaskQueue, WorkerEvent};
 
 use crate::fixture::{Fixture, MULTI, children, connect, start_master, start_worker};
@@ -119,6 +120,8 @@ async fn key_is_free_once_its_job_has_been_deleted_by_hand() {
 
 #[tokio::test]
 async fn late_reply_does_not_change_a_key_that_was_created_again() {
+    // Without the driver, a call advances only when this test polls it.
+    promise_to_poll();
     let fixture = Fixture::start();
     let root = fixture.root("queue");
     let client = fixture.client().await;
