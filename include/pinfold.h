@@ -139,9 +139,9 @@
 #include <stdint.h>
 
 #define PINFOLD_VERSION_MAJOR 0
-#define PINFOLD_VERSION_MINOR 2
+#define PINFOLD_VERSION_MINOR 3
 #define PINFOLD_VERSION_PATCH 0
-#define PINFOLD_VERSION "0.2.0"
+#define PINFOLD_VERSION "0.3.0"
 
 /** Matches any version when passed as a `version` argument. */
 #define PINFOLD_ANY_VERSION (-1)

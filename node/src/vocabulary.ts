@@ -5,7 +5,7 @@
 import type { Json } from "./json";
 
 /** The version of the API table that this package was generated from. */
-export const API_VERSION = "0.2.0";
+export const API_VERSION = "0.3.0";
 
 /**
  * The error codes. ZooKeeper's codes keep their numbers, and Pinfold's own codes are -1000 and

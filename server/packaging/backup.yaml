@@ -48,7 +48,7 @@ spec:
                     matchLabels: { statefulset.kubernetes.io/pod-name: pinfold-0 }
           containers:
             - name: backup
-              image: pinfold:0.2.0
+              image: pinfold:0.3.0
               imagePullPolicy: IfNotPresent
               command: [pinfold, backup, /data, /backups/zoo, --keep=168h]
               resources:

@@ -28,7 +28,7 @@ spec:
         - { name: tools, mountPath: /tools }
   containers:
     - name: pinfold
-      image: pinfold:0.2.0
+      image: pinfold:0.3.0
       imagePullPolicy: IfNotPresent
       command: [sleep, infinity]
       env:

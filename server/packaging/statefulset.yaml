@@ -107,7 +107,7 @@ spec:
         - name: pinfold
           # Build this image from the Dockerfile next to this file and load it onto the nodes. To
           # pull it from your registry instead, add the registry to the name.
-          image: pinfold:0.2.0
+          image: pinfold:0.3.0
           imagePullPolicy: IfNotPresent
           args: [--config, /etc/pinfold/zoo.cfg, --pod-name, $(POD_NAME)]
           env:

@@ -101,7 +101,7 @@ __all__ = [
     "WouldDeadlockError",
 ]
 
-API_VERSION = "0.2.0"
+API_VERSION = "0.3.0"
 
 SESSION_TIMEOUT_MS: int = 10000
 CONNECT_TIMEOUT_MS: int = 10000
