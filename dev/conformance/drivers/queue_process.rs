@@ -12,7 +12,7 @@ use bytes::Bytes;
 use pinfold_client::{Client, Options};
 use pinfold_recipes::app::{App, Attempt, AttemptError, Handlers, Task};
 use pinfold_recipes::{
-    Assignment, Failure, Master, MasterOptions, TaskQueue, Worker, WorkerOptions,
+    Assignment, Failure, JobId, Master, MasterOptions, TaskQueue, Worker, WorkerOptions,
 };
 
 const USAGE: &str =
@@ -71,8 +71,7 @@ async fn run(hosts: &str, root: &str, role: &str, id: &str) -> Result<(), Box<dy
             }
         }
         "cancel" | "replay" => {
-            // The type of an ID has another name in the last release.
-            let mut task = App::new(root)?.any_job(id)?.id().clone();
+            let mut task = JobId::parse(id).ok_or("invalid job ID")?;
             let queue = TaskQueue::new(client, root);
             if role == "replay" {
                 task = queue.replay(&task).await?;

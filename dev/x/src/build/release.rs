@@ -12,7 +12,7 @@ use crate::{files, step};
 /// The released commits, oldest first. The data of each one must stay readable.
 pub const RELEASES: &[&str] = &[
     "267d2b5", "10b8943", "55977a68", "4478510d", "c7a74b13", "47c6b2b8", "76c5615f", "e6653b07",
-    "2ec950d5", "a585757b", "3f4a0d97", "a50ef20c", "339c6243",
+    "2ec950d5", "a585757b", "3f4a0d97", "a50ef20c", "339c6243", "02474fab",
 ];
 
 /// The commit whose examples must keep working, and whose processes must work beside current ones.

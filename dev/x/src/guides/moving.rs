@@ -63,9 +63,7 @@ const LIBRARIES: &[Library] = &[
 ];
 
 pub(super) fn run(args: &Args, dir: &Path, failures: &mut Vec<String>) -> Result<()> {
-    let mut libraries: Vec<_> = LIBRARIES.iter().filter(|it| args.selects(it.name)).collect();
-    // The program of 0.1.10 declares a schedule after its first submit, which CHANGELOG.md covers.
-    libraries.retain(|library| !(args.origin.released && library.name == "celery"));
+    let libraries: Vec<_> = LIBRARIES.iter().filter(|it| args.selects(it.name)).collect();
     let mut steps = Steps::new(libraries.len());
     for Library { name, cache_entries, command } in libraries {
         steps.next(format!("comparing {name} with Pinfold"));

@@ -119,8 +119,7 @@ pub(super) fn run(args: &Args, dir: &Path, failures: &mut Vec<String>) {
     if args.selects(PARTITIONS) {
         step::record_result(PARTITIONS, check_partitions(dir), failures);
     }
-    // The guides of 0.1.10 do not have this example.
-    if args.selects(DOCUMENTS) && dir.join(DOCUMENTS).exists() {
+    if args.selects(DOCUMENTS) {
         step::record_result(DOCUMENTS, check_documents(dir), failures);
     }
     if args.selects(HOLDERS) {

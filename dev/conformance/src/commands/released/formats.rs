@@ -49,8 +49,9 @@ pub(super) fn entries() -> Result<Entries> {
         let cells: Vec<&str> = line.split('|').map(|cell| cell.trim_matches([' ', '`'])).collect();
         let [_, format, written, also_read, since, ..] = cells[..] else { continue };
         ensure!(
-            since == "next" || RELEASES.contains(&since),
-            "{PAGE} dates the {format} format to {since}, which is neither a release nor `next`"
+            names_release(since),
+            "{PAGE} dates the {format} format to {since}, but must give either a release's version \
+             and commit, or the current version"
         );
         rows.push((format, written, also_read));
     }
@@ -67,6 +68,12 @@ pub(super) fn entries() -> Result<Entries> {
         }
     }
     Ok(entries)
+}
+
+/// Returns `true` for a version with the commit of a release, and for the version in development.
+fn names_release(cell: &str) -> bool {
+    let has_commit = |commit: &&str| cell.ends_with(&format!(" (`{commit}`)"));
+    RELEASES.iter().any(has_commit) || cell.starts_with(env!("CARGO_PKG_VERSION"))
 }
 
 /// Finds `constant` in `source` and returns the digits at the end of its value. For example, the

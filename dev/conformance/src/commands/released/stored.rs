@@ -3,8 +3,8 @@
 //! An archive is named `COMMIT-KIND.tar.gz` or `.tar.xz`. It contains an `expected.json` and a file
 //! `N.cfg` for each server. It also contains either the data directories, as the servers left them
 //! when they were killed, or a directory `backup` that `pinfold backup` created. The later
-//! archives add `till.db`, the outbox of the App that `till.py` describes, and the App of
-//! `turns.py`.
+//! archives add `till.db`, the outbox of the App that `till.py` describes, and the Apps of
+//! `turns.py` and `typed.py`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -74,6 +74,8 @@ struct Expected {
     flows: Option<Flows>,
     /// The ID and the result of each job with a fairness key. The earlier archives have none.
     turns: Option<BTreeMap<String, i64>>,
+    /// The Python values of tasks without annotations. The earlier archives have none.
+    typed: Option<Value>,
 }
 
 #[derive(Deserialize)]
@@ -148,6 +150,9 @@ fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
         }
         if let Some(turns) = &expected.turns {
             run_script(python, "turns.py", address, json!(turns).to_string()).await?;
+        }
+        if let Some(typed) = &expected.typed {
+            run_script(python, "typed.py", address, typed.to_string()).await?;
         }
         let Some(flows) = &expected.flows else { return Ok(()) };
         finish_workflows(address, flows).await
