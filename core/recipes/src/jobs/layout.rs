@@ -1,8 +1,7 @@
 //! The znode paths of a task queue, and the parser for those paths.
 //!
 //! ```text
-//! <root>/master/c-<guid>-marks-<seq>
-//!                                ephemeral sequential: master candidates; the lowest one leads
+//! <root>/master/c-<guid>-<seq>   ephemeral sequential: master candidates; the lowest one leads
 //! <root>/workers/<id>            ephemeral: the capacity and abilities of a live worker
 //! <root>/tasks/t-<seq>           persistent sequential: a waiting job
 //! <root>/assign/<id>             persistent: the record of which jobs the worker has started

@@ -58,10 +58,6 @@ const fn curator_lock(exclusive: &'static str, other: &'static str) -> Naming {
 }
 
 pub(crate) const ELECTION: Naming = exclusive_only("c-", "-");
-/// The scheme of a task queue's masters, which [`ELECTION`] also recognizes.
-// Read by 0.1.10, whose clients delete a cancelled assignment unless every master has the tag.
-pub(crate) const MASTER: Naming =
-    Naming { other_exclusive: Some("-"), ..exclusive_only("c-", "-marks-") };
 /// The naming scheme for an election's priority queue. Candidates with a priority wait there before
 /// they join the main queue.
 pub(crate) const WAITING: Naming = Naming { priority: Some(0), ..exclusive_only("", "-waiting-") };

@@ -125,14 +125,7 @@ pub(super) async fn work(
     let is_async = concurrency > 1;
     let define = |name: &String| TaskDefinition { name: name.clone(), is_async, alias_of: None };
     let tasks = functions.names().map(define).collect();
-    let definition = AppDefinition {
-        // Read by 0.1.10: the next three flags.
-        confirms_starts: true,
-        queues_starts: true,
-        withholds_partial_results: true,
-        tasks,
-        ..app.0.definition.clone()
-    };
+    let definition = AppDefinition { tasks, ..app.0.definition.clone() };
 
     let attempts = Attempts::default();
     let is_stopping = Arc::<AtomicBool>::default();

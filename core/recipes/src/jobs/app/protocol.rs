@@ -36,16 +36,6 @@ const PROTOCOL_VERSION: u64 = 1;
 /// The description of an application, which a child sends once it has imported the application.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct AppDefinition {
-    /// Always `true` in a greeting. Read by 0.1.10, which otherwise expects no `Started`.
-    #[serde(default)]
-    pub confirms_starts: bool,
-    /// Always `true` in a greeting. Read by 0.1.10, which otherwise sends no `deadline_ms`.
-    #[serde(default)]
-    pub queues_starts: bool,
-    /// Always `true` in a greeting. Read by 0.1.10, which otherwise discards a result that follows
-    /// a `Cancel`.
-    #[serde(default)]
-    pub withholds_partial_results: bool,
     pub root: String,
     pub hosts: Option<String>,
     #[serde(default)]
@@ -287,9 +277,6 @@ pub enum SupervisorMessage<'a> {
         /// The bytes of a payload that is not UTF-8, so that the child's decoder reports the error.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         raw_payload: Option<Vec<u8>>,
-        /// Always `true`. Read by 0.1.10, whose children need it to send [`ChildMessage::Started`].
-        #[serde(default)]
-        confirm: bool,
         /// The time until which the handler may be called, on [`pinfold_system::monotonic_time`].
         deadline_ms: u64,
         /// The start waits until fewer than this many handlers run. Starts keep their order.
@@ -351,7 +338,6 @@ impl SupervisorMessage<'_> {
             start,
             payload: payload.into(),
             raw_payload,
-            confirm: true,
             deadline_ms: millis(deadline),
             concurrency,
             time_limit_ms,

@@ -33,7 +33,7 @@ use crate::jobs::read::clock::poller::ClockPoller;
 use crate::jobs::record::{DEFAULT_MAX_ATTEMPTS, JobId};
 use crate::lock::election::{LeaderElection, Leadership};
 use crate::lock::lock_queue::LockQueue;
-use crate::lock::naming::MASTER;
+use crate::lock::naming::ELECTION;
 
 /// The configuration of a [`Master`].
 #[derive(Clone, Debug)]
@@ -278,7 +278,7 @@ impl Candidacy {
             Err(error) => return TermEnd::Failed(error),
         };
 
-        let mut queue = LockQueue::new(client, &self.layout.master(), MASTER);
+        let mut queue = LockQueue::new(client, &self.layout.master(), ELECTION);
         // This election protects none of the application's own data.
         queue.binds_writes = false;
         let election = LeaderElection::from_queue(queue);

@@ -323,15 +323,14 @@ impl OutboxTable {
     fn bind(&self, queue: &str) -> String {
         let queue: String = queue.chars().filter(char::is_ascii_hexdigit).collect();
         let now = self.dialect.now_ms();
-        let row = |id: &str| format!("('{id}', '', '', '{queue}', '', NULL, 0, 0, {now})");
+        let id = binding_id(&self.root);
+        let row = format!("('{id}', '', '', '{queue}', '', NULL, 0, 0, {now})");
         let (verb, suffix) = match self.dialect {
             SqlDialect::Postgresql => ("INSERT", " ON CONFLICT DO NOTHING"),
             SqlDialect::Sqlite => ("INSERT OR IGNORE", ""),
             SqlDialect::Mysql => ("INSERT IGNORE", ""),
         };
-        // The second row is for temporary servers. Read by 0.1.10, which knows no binding.
-        let rows = [row(&binding_id(&self.root)), row("in_use")].join(", ");
-        let insert = format!("{verb} INTO {} ({COLUMNS}) VALUES {rows}{suffix}", self.name);
+        let insert = format!("{verb} INTO {} ({COLUMNS}) VALUES {row}{suffix}", self.name);
         match self.dialect {
             // An error would abort the application's transaction on a shared connection.
             SqlDialect::Postgresql => {

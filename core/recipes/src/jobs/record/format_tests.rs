@@ -247,12 +247,8 @@ fn worker_keeps_its_stored_form() {
         capacity: 1,
         prefetch: 2,
         abilities: vec!["gpu".into()],
-        records_starts: true,
-        runs_ordinary: true,
         shares_tokens: true,
         handles_marks: true,
-        runs_links: true,
-        links_version: 3,
         isolates: true,
         exclusive_slots: Some(ExclusiveSlots { capacity: 4, tasks: ["resize".into()].into() }),
         failing: true,
@@ -260,31 +256,25 @@ fn worker_keeps_its_stored_form() {
         lingering_jobs: vec![id("t-01")],
     };
     let json = r#"{
-        "capacity":1,"prefetch":2,"abilities":["gpu"],"records_starts":true,"runs_ordinary":true,
-        "shares_tokens":true,"marks":true,"links":true,"links_version":3,"isolates":true,
-        "exclusive":{"capacity":4,"functions":["resize"]},"failing":true,"lingering":["acme"],
-        "lingering_tasks":["t-01"]
+        "capacity":1,"prefetch":2,"abilities":["gpu"],"shares_tokens":true,"marks":true,
+        "isolates":true,"exclusive":{"capacity":4,"functions":["resize"]},"failing":true,
+        "lingering":["acme"],"lingering_tasks":["t-01"]
     }"#;
     assert_stored(&head, json);
 }
 
 #[test]
 fn registration_has_the_fields_that_the_last_release_reads() {
-    let json = r#"{
-        "capacity":1,"abilities":[],"records_starts":true,"runs_ordinary":true,
-        "shares_tokens":true,"links":true,"links_version":2
-    }"#;
+    // Read by 0.2.0.
+    let json = r#"{"capacity":1,"abilities":[],"shares_tokens":true}"#;
     assert_stored(&WorkerHead::for_assignments(1, Vec::new()), json);
 }
 
 #[test]
 fn each_flag_of_a_worker_keeps_its_key() {
     let flags: &[Flag<WorkerHead>] = &[
-        ("records_starts", |head| head.records_starts = true),
-        ("runs_ordinary", |head| head.runs_ordinary = true),
         ("shares_tokens", |head| head.shares_tokens = true),
         ("marks", |head| head.handles_marks = true),
-        ("links", |head| head.runs_links = true),
         ("isolates", |head| head.isolates = true),
         ("failing", |head| head.failing = true),
     ];

@@ -21,26 +21,13 @@ pub(crate) struct WorkerHead {
     pub(crate) prefetch: u32,
     #[serde(default)]
     pub(crate) abilities: Vec<String>,
-    /// Read by 0.1.10, whose masters otherwise count an offer as an attempt.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) records_starts: bool,
-    /// Read by 0.1.10, whose masters otherwise make no ordinary assignment.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) runs_ordinary: bool,
-    /// Whether the worker accepts assignments of different jobs with the same fencing token. The
-    /// multi that creates them must do so in the order of their IDs. See [`starts`].
+    /// Read by 0.2.0, whose masters otherwise give each assignment a multi of its own.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) shares_tokens: bool,
     /// Whether the worker ends an assignment that has a [`Mark`]. If it also `isolates`, it alone
     /// enforces the time limits of its jobs.
     #[serde(rename = "marks", default, skip_serializing_if = "is_default")]
     pub(crate) handles_marks: bool,
-    /// Read by 0.1.10, whose masters otherwise assign no job that has links.
-    #[serde(rename = "links", default, skip_serializing_if = "is_default")]
-    pub(crate) runs_links: bool,
-    /// Read by 0.1.10, whose masters need 2 for outcomes, `on_failure_options` and `submit_once`.
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub(crate) links_version: u32,
     /// Whether the worker runs each suspect in a process of its own. The master then does not keep
     /// suspects apart from the worker's other jobs.
     #[serde(default, skip_serializing_if = "is_default")]
@@ -63,18 +50,12 @@ pub(crate) struct WorkerHead {
 impl WorkerHead {
     /// Returns the registration of a worker that claims its own jobs.
     pub(crate) fn for_claims(abilities: Vec<String>) -> WorkerHead {
-        WorkerHead { abilities, runs_links: true, links_version: 2, ..WorkerHead::default() }
+        WorkerHead { abilities, ..WorkerHead::default() }
     }
 
     /// Returns the registration of a worker that receives up to `capacity` jobs from the master.
     pub(crate) fn for_assignments(capacity: u32, abilities: Vec<String>) -> WorkerHead {
-        WorkerHead {
-            capacity,
-            records_starts: true,
-            runs_ordinary: true,
-            shares_tokens: true,
-            ..WorkerHead::for_claims(abilities)
-        }
+        WorkerHead { capacity, abilities, shares_tokens: true, ..WorkerHead::default() }
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use pinfold_client::{Acl, Client, CreateMode, Perms};
+use pinfold_client::{Acl, Client, Perms};
 use pinfold_recipes::{
     JobId, KeyLimit, Master, MasterOptions, Strategy, TaskOptions, TaskQueue, WaitingJob, Worker,
     WorkerLoad,
@@ -66,29 +66,6 @@ async fn each_job_of_a_limit_key_has_its_own_token() {
     let jobs = scene.submit(TaskOptions::new().limit(limit)).await;
     let _master = start_master(&scene.client, &scene.root, "m").await;
     assert_eq!(scene.expect_in_order(&jobs).await.len(), BACKLOG);
-}
-
-#[tokio::test]
-async fn worker_that_does_not_announce_shared_tokens_gets_none() {
-    let Scene { fixture: _fixture, root, client, queue, worker } = Scene::start().await;
-    let registration = format!("{root}/workers/w");
-    let (record, _) = client.get(&registration).await.unwrap();
-    let record = str::from_utf8(&record).unwrap().replace(r#","shares_tokens":true"#, "");
-    worker.stop().await.unwrap();
-    let mode = CreateMode::Ephemeral;
-    client.create(&registration, record, mode, &Acl::open_unsafe()).await.unwrap();
-    let jobs = queue.submit_batch_with(vec![(Bytes::new(), TaskOptions::new()); 3]).await.unwrap();
-
-    let _master = start_master(&client, &root, "m").await;
-    let mut tokens = BTreeSet::new();
-    for job in &jobs {
-        let path = format!("{root}/assign/w/{job}");
-        if let (None, mut created) = client.exists_watch(&path).await.unwrap() {
-            created.next().await;
-        }
-        tokens.insert(client.exists(&path).await.unwrap().expect("assigned").czxid);
-    }
-    assert_eq!(tokens.len(), jobs.len());
 }
 
 /// Deletes a job that the master has already planned to assign, before that is sent.

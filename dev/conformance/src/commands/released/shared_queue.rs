@@ -19,7 +19,6 @@ use pinfold_client::{Client, Options};
 use pinfold_recipes::{JobId, Overlap, ScheduleDefinition, Schedules, TaskOptions, TaskQueue};
 use pinfold_server::embedded::Server;
 use tokio::runtime::Runtime;
-use xtask::build::node;
 use xtask::build::release::Programs;
 use xtask::step;
 
@@ -41,13 +40,6 @@ pub(super) fn check(failures: &mut Vec<String>) -> Result<()> {
 
     let registration = announcements::registration(hosts, current);
     record("a worker's registration", run_timed(&runtime, registration));
-    record("a master's name", run_timed(&runtime, announcements::master_name(hosts, current)));
-    for (language, tools) in [("rust", &[][..]), ("python", &["python3"]), ("node", node::TOOLS)] {
-        let name = format!("the greeting of a child in {language}");
-        if !step::skip_without(tools, &name) {
-            record(&name, announcements::greeting(released, current, language));
-        }
-    }
 
     for (version, own, other) in [("released", released, current), ("current", current, released)] {
         let root = format!("/{version}-master");

@@ -250,8 +250,6 @@ impl Scheduler {
         // An ordinary assignment runs at once, and an offer only after its start is recorded.
         let task_limit = self.tasks.limit(lane.needs.task());
         let is_ordinary = task_limit.is_none() && ready.head.may_be_ordinary(ready.payload.len());
-        let shares_token =
-            is_ordinary && state.head.as_ref().is_some_and(|head| head.shares_tokens);
         ready.head.options.exclusive |= task_limit.is_some_and(|limit| limit.max_running > 0);
         ready.head.scheduling.ordinary = is_ordinary;
         ready.head.scheduling.offer = !is_ordinary;
@@ -270,6 +268,6 @@ impl Scheduler {
         let windows = self.limiter.acquire(&ready.job, generation, worker, limits, self.now);
         let precedence = candidate.precedence;
         let worker = worker.to_owned();
-        out.push(Action::Assign { worker, ready, windows, precedence, shares_token });
+        out.push(Action::Assign { worker, ready, windows, precedence, shares_token: is_ordinary });
     }
 }

@@ -120,9 +120,8 @@ impl StartWriter {
         if let Some((czxid, job)) = started.last() {
             end.extend_to(job, *czxid);
         }
-        // Read by 0.1.10, which ignores `last`: the exceptions include the rest of the last multi.
         let skipped = self.unstarted.iter().filter(|&(job, czxid)| {
-            *czxid <= end.through_czxid && started.binary_search(&(*czxid, job.clone())).is_err()
+            end.covers(job, *czxid) && started.binary_search(&(*czxid, job.clone())).is_err()
         });
         let except = skipped.map(|(job, _)| job.to_string()).collect();
         StartRecord { except, ..end }
@@ -213,11 +212,5 @@ mod tests {
         assert_eq!(covered(&writer.record_with(&[(CZXID, id(0))])), [0, 1]);
         writer.finish(&StartOutcome::Recorded(vec![(CZXID, id(3))]));
         assert_eq!(covered(&writer.record_with(&[(CZXID, id(0))])), [0, 1, 3]);
-    }
-
-    #[test]
-    fn reader_that_ignores_last_sees_which_arrived_jobs_have_started() {
-        let record = writer_with(StartRecord::default(), 4).record_with(&[(CZXID, id(1))]);
-        assert_eq!(covered(&StartRecord { last: None, ..record }), [1]);
     }
 }
