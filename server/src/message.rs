@@ -1,6 +1,5 @@
 //! The messages that connection tasks, peers and background threads send to the pipeline.
 
-mod capability;
 mod frame;
 mod session_clients;
 
@@ -10,7 +9,6 @@ use std::sync::Arc;
 use std::sync::mpsc::SyncSender;
 
 use bytes::Bytes;
-pub(crate) use capability::{Capabilities, Capability};
 pub(crate) use frame::{Checkpoint, Forward, Frame, SnapshotOffer};
 use pinfold_proto::{Id, OpCode};
 use pinfold_replication::{NodeId, SnapshotMeta, StoreError};
@@ -33,7 +31,7 @@ pub(crate) enum Message {
     /// A frame was received from another server.
     Peer { from: NodeId, frame: Frame },
     /// The link to a peer was established or reestablished.
-    LinkUp { peer: NodeId, capabilities: Capabilities },
+    LinkUp(NodeId),
     /// The link to a peer was lost.
     LinkBroken(NodeId),
     /// The server at a peer's configured address belongs to a different ensemble, according to its

@@ -12,7 +12,6 @@ mod digests;
 mod events;
 mod followers;
 mod formation;
-mod formats;
 mod handover;
 mod held;
 mod members;
@@ -269,7 +268,7 @@ impl Pipeline {
             Message::SnapshotSent { to, delivered } => {
                 self.consensus.report_snapshot(to, delivered)
             }
-            Message::LinkUp { peer, capabilities } => self.handle_link_up(peer, capabilities),
+            Message::LinkUp(peer) => self.handle_link_up(peer),
             Message::LinkBroken(peer) => self.handle_link_down(peer),
             Message::ForeignPeer(peer) => self.handle_foreign_peer(peer),
             Message::PeerExited(peer) => self.handle_peer_exit(peer),

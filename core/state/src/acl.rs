@@ -201,6 +201,9 @@ pub(crate) enum Inherited {
 /// Returns the ACL that a caller with the identities `ids` gives a child of a znode with the ACL
 /// `parent`.
 ///
+/// The result for given arguments must never change. The log stores the request and not its result,
+/// so a replay, or a member of another release, would reach a different state.
+///
 /// # Errors
 /// Returns `InvalidAcl` if the result would have more than 1,000 entries.
 pub(crate) fn inherit(parent: &[Acl], ids: &[Id]) -> Result<Inherited, ErrorCode> {

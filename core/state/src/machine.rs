@@ -138,9 +138,6 @@ pub struct StateMachine {
     pub(crate) last_restore: Option<RestoreChanges>,
     /// The zxids and sequence numbers that restores have skipped.
     pub(crate) restores: RestoreRecord,
-    /// Whether an entry has asked for an inherited ACL. Not part of the digest, because it does not
-    /// change the effect of any entry.
-    pub(crate) has_inherited_acls: bool,
 }
 
 impl Default for StateMachine {
@@ -168,19 +165,12 @@ impl StateMachine {
             lost_zxids: 0..0,
             last_restore: None,
             restores: RestoreRecord::default(),
-            has_inherited_acls: false,
         }
     }
 
     /// Returns the zxid of the last applied entry, or 0 if no entry has been applied.
     pub fn last_zxid(&self) -> i64 {
         self.last_zxid
-    }
-
-    /// Returns `true` if the log has had a create that inherits its ACL, so that every member must
-    /// already be able to apply one.
-    pub fn has_inherited_acls(&self) -> bool {
-        self.has_inherited_acls
     }
 
     /// Returns the table of open sessions.
@@ -207,7 +197,6 @@ impl StateMachine {
     /// Applies the next log entry. The result depends only on the current state and the entry.
     pub fn apply(&mut self, entry: &Entry) -> Applied {
         self.last_zxid = self.next_zxid(entry);
-        self.has_inherited_acls = self.has_inherited_acls || entry.body.inherits_acl();
         let mut write = Write {
             time_ms: entry.time_ms,
             zxid: self.last_zxid,

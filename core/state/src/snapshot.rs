@@ -37,7 +37,8 @@ const NODES: u8 = 3;
 /// The tag of the block that holds a pending membership change. The block is omitted if no change
 /// is pending.
 const PENDING: u8 = 4;
-/// The flag at the end of the header that is set once an entry has asked for an inherited ACL.
+/// The flag at the end of the header that lets creates inherit their ACLs.
+// Read by 0.2.0, which otherwise waits until it has heard from every member.
 const INHERITED_ACLS: u8 = 1;
 
 /// An immutable view of the state at a point in time.
@@ -52,7 +53,6 @@ pub struct Snapshot {
     pending: Option<Configuration>,
     lost_zxids: Range<i64>,
     restores: RestoreRecord,
-    has_inherited_acls: bool,
 }
 
 impl StateMachine {
@@ -66,7 +66,6 @@ impl StateMachine {
             pending: self.pending.clone(),
             lost_zxids: self.lost_zxids.clone(),
             restores: self.restores.clone(),
-            has_inherited_acls: self.has_inherited_acls,
         }
     }
 
@@ -157,15 +156,11 @@ impl Snapshot {
         header.put_i64_le(self.last_zxid);
         header.put_i64_le(self.sessions.len() as i64);
         header.put_i64_le(self.tree.len() as i64);
-        // These fields are optional. Releases that don't know them ignore the rest of the header.
-        if !self.lost_zxids.is_empty() || !self.restores.is_empty() || self.has_inherited_acls {
-            header.put_i64_le(self.lost_zxids.start);
-            header.put_i64_le(self.lost_zxids.end);
-            self.restores.encode(&mut header);
-        }
-        if self.has_inherited_acls {
-            header.put_u8(INHERITED_ACLS);
-        }
+        // The snapshots of earlier releases can end before any of these fields.
+        header.put_i64_le(self.lost_zxids.start);
+        header.put_i64_le(self.lost_zxids.end);
+        self.restores.encode(&mut header);
+        header.put_u8(INHERITED_ACLS);
         let nodes = NodeBlocks { walk: Walk::new(self.tree), acl_indexes: HashMap::new() };
         let pending = self.pending.map(|next| {
             let mut block = BytesMut::new();

@@ -5,7 +5,6 @@
 //! to the relevant modules.
 
 mod consensus;
-mod formats;
 pub(crate) mod outcomes;
 pub(crate) mod payload;
 mod reads;
@@ -18,7 +17,6 @@ mod writes;
 
 use bytes::Bytes;
 use consensus::Consensus;
-use formats::Formats;
 use outcomes::Outcomes;
 use pinfold_state::{Applied, Body, Entry, Outcome, StateMachine, TreeEventKind};
 use recipes::RecipeChecks;
@@ -34,7 +32,6 @@ pub(crate) struct Checks {
     /// The number of completed changes to the members.
     pub(crate) membership_changes: u64,
     pub(crate) consensus: Consensus,
-    pub(crate) formats: Formats,
     pub(crate) model: ReferenceModel,
     pub(crate) sessions: Sessions,
     writes: Writes,
@@ -103,7 +100,6 @@ impl Checks {
             ));
         }
         self.check_formed(&entry)?;
-        self.formats.on_applied(&entry, self.model.state())?;
         self.recipes.on_applied(&entry, &applied, (self.model.state(), self.now_ms))?;
         self.recipes.submits.on_change(&applied.events, self.now_ms, self.model.state())?;
         self.check_ephemerals(&entry, &applied)?;

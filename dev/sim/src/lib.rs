@@ -24,8 +24,6 @@
 //!
 //! - `consensus`: Each term has at most one leader. All servers apply the same entries with the
 //!   same zxids and reach the same state. Slow links and slow disks cause no election.
-//! - `formats`: No entry of a new kind is committed while a member has the previous formats. After
-//!   the first inherited ACL, no child of a private znode is open.
 //! - `writes`: Each acknowledged write appears in the log once, with the zxid and result from its
 //!   reply. It is ordered after every write that was acknowledged before it was sent. No reply
 //!   is older than a lease.

@@ -4,7 +4,6 @@ use std::fmt;
 use std::time::Duration;
 
 use clap::ValueEnum;
-use pinfold_server::environment::Fault;
 
 use crate::faults::failover::Failover;
 use crate::faults::schedule::{ScheduledFault, plan};
@@ -123,24 +122,13 @@ impl RunConfig {
         self.scenario == Scenario::Requests && self.draw(3, &[false, true])
     }
 
-    /// Returns `true` if clients ask for the new kinds of log entry while servers are upgraded.
+    /// Returns `true` if clients create children of a private znode, and advance the zxid.
     ///
-    /// The runs with other planted bugs have no upgrade, because their tests name particular seeds.
-    pub(crate) fn has_upgrade(&self) -> bool {
-        let is_wanted = |bug: Bug| bug.server_fault() == Some(Fault::UnannouncedFormat);
+    /// The runs with a planted bug have no such clients, because their tests name particular seeds.
+    pub(crate) fn has_private_children(&self) -> bool {
         self.scenario == Scenario::Requests
-            && self.bug.is_none_or(is_wanted)
+            && self.bug.is_none()
             && self.draw(4, &[false, false, true])
-    }
-
-    /// Returns how often `server` starts with the previous formats before it is upgraded.
-    pub(crate) fn starts_before_upgrade(&self, server: u64) -> u64 {
-        let is_initial = server <= self.initial_servers();
-        if self.has_upgrade() && is_initial {
-            self.draw(8 + server, &[0, 0, 0, 1, 1, 2])
-        } else {
-            0
-        }
     }
 
     /// Returns `true` if each server has its own sync time. Otherwise, syncs take no time unless a

@@ -21,7 +21,7 @@ use crate::run::{CLIENTS, CLOSING_MS, RunConfig, SPARES, Scenario};
 use crate::workload::operator::{self, Reconfiguration};
 use crate::workload::recipes::unreliable::{self, Script};
 use crate::workload::recipes::{capacity, drain, jobs, submits};
-use crate::workload::{formats, probes, recipes, requests};
+use crate::workload::{inheritance, probes, recipes, requests};
 use crate::world::actor::{Actor, STEP_MS};
 use crate::world::network::{Host, HostId, Network};
 use crate::world::phase::{CurrentPhase, Phase};
@@ -116,8 +116,8 @@ impl Simulation {
             simulation.operator.spawn(probes::keep_syncing(host.clone(), server));
             simulation.operator.spawn(probes::keep_reading(host.clone(), server));
         }
-        for server in (1..=config.initial_servers()).filter(|_| config.has_upgrade()) {
-            simulation.operator.spawn(formats::run(host.clone(), server));
+        for server in (1..=config.initial_servers()).filter(|_| config.has_private_children()) {
+            simulation.operator.spawn(inheritance::run(host.clone(), server));
         }
         simulation.operator.spawn(operator::run(host, config.initial_servers(), changes));
         simulation

@@ -1,6 +1,6 @@
 //! The workloads of a run, which consist of random requests, recipe usage and reconfigurations.
 
-pub(crate) mod formats;
+pub(crate) mod inheritance;
 pub(crate) mod operator;
 pub(crate) mod probes;
 pub(crate) mod recipes;

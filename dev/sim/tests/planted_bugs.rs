@@ -39,7 +39,6 @@ fn planted_server_bugs_are_caught() {
     assert_caught(REQUESTS, 200, "read-before-own-write", "arrived before reply");
     assert_caught(REQUESTS, 200, "watch-after-reply", "arrived before the event for");
     assert_caught(REQUESTS, 200, "deposed-expiry", "was expired at");
-    assert_caught(REQUESTS, 200, "unannounced-format", "cannot apply");
     for name in ["ack-before-fsync", "ack-before-persist", "truncate-committed"] {
         assert_caught(RunConfig { seconds: 45, ..REQUESTS }, 200, name, "");
     }

@@ -61,6 +61,4 @@ pub enum Fault {
     /// An election restarts all session timeouts.
     #[doc(hidden)]
     ElectionRestartsTimeouts,
-    /// A server writes a new kind of entry without waiting for the other members to announce it.
-    UnannouncedFormat,
 }

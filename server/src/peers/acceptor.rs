@@ -18,7 +18,7 @@ use tokio::time::timeout;
 use crate::config::Member;
 use crate::connection::{CommitNotices, Port, max_peer_handshakes};
 use crate::environment::Socket;
-use crate::message::{Capabilities, Frame, Message};
+use crate::message::{Frame, Message};
 use crate::peers::cluster_status::ClusterStatus;
 use crate::peers::connector::Connector;
 use crate::peers::hello::{Hello, HelloResponse};
@@ -94,21 +94,20 @@ impl Acceptor {
             _ = cancelled => None,
         };
         let Some((mut socket, hello)) = greeted else { return Ok(()) };
-        let capabilities = Capabilities::of(&self.connector.environment);
         if let Some(inbox) = self.cluster_status.diversion(hello) {
             // Closing the link makes the peer resend what the pipeline needs to know.
             return tokio::select! {
                 biased;
                 () = inbox.closed() => Ok(()),
-                ended = divert(socket, hello.from, capabilities, &inbox) => ended,
+                ended = divert(socket, hello.from, &inbox) => ended,
             };
         }
 
-        let Some(response) = self.cluster_status.respond(hello, capabilities) else {
+        let Some(response) = self.cluster_status.respond(hello) else {
             return Ok(());
         };
         response.send(&mut socket).await?;
-        if !matches!(response, HelloResponse::Welcome(_)) {
+        if response != HelloResponse::Welcome {
             return Ok(());
         }
         self.receive_frames(socket, address, hello, &response).await
@@ -186,10 +185,9 @@ impl Acceptor {
 async fn divert(
     mut socket: Socket,
     from: NodeId,
-    capabilities: Capabilities,
     inbox: &UnboundedSender<Message>,
 ) -> std::io::Result<()> {
-    HelloResponse::Welcome(capabilities).send(&mut socket).await?;
+    HelloResponse::Welcome.send(&mut socket).await?;
     let mut input = BytesMut::new();
     while socket.read_buf(&mut input).await? > 0 {
         while let Some(frame) = Frame::decode(&mut input).map_err(std::io::Error::other)? {

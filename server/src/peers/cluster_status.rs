@@ -11,7 +11,7 @@ use tokio::sync::mpsc::UnboundedSender;
 use tokio::time::Instant;
 
 use crate::log_store::ClusterInfo;
-use crate::message::{Capabilities, Message};
+use crate::message::Message;
 use crate::peers::hello::{Caller, Hello, HelloResponse};
 
 /// The time for which a server's consent to bootstrap an ensemble is valid. The candidate must
@@ -101,11 +101,7 @@ impl ClusterStatus {
     ///
     /// Returns `None` if this server has an empty data directory and is not allowed to bootstrap.
     /// Such a server may have lost its disk. It must not report itself as a new server.
-    pub(super) fn respond(
-        &self,
-        hello: Hello,
-        capabilities: Capabilities,
-    ) -> Option<HelloResponse> {
+    pub(super) fn respond(&self, hello: Hello) -> Option<HelloResponse> {
         if hello.to != self.id {
             return Some(HelloResponse::WrongId { actual_id: self.id });
         }
@@ -121,7 +117,7 @@ impl ClusterStatus {
         };
         let run_id = match hello.caller {
             Caller::Member(cluster) if cluster == cluster_info.cluster => {
-                return Some(HelloResponse::Welcome(capabilities));
+                return Some(HelloResponse::Welcome);
             }
             Caller::Member(_) => 0,
             Caller::New { run_id, .. } => run_id,
@@ -155,10 +151,11 @@ mod tests {
         run_id: u32,
         wants_bootstrap: bool,
     ) -> Option<HelloResponse> {
-        cluster_status.respond(
-            Hello { caller: Caller::New { run_id, wants_bootstrap }, from, to: 1 },
-            Capabilities::all(),
-        )
+        cluster_status.respond(Hello {
+            caller: Caller::New { run_id, wants_bootstrap },
+            from,
+            to: 1,
+        })
     }
 
     #[tokio::test(start_paused = true)]

@@ -15,15 +15,19 @@ use pinfold_replication::{Membership, NodeId};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::log_store::ClusterInfo;
-use crate::message::Capabilities;
 
 const MAGIC: &[u8; 8] = b"PINFPEER";
 const VERSION: u16 = 1;
 pub(crate) const HELLO: usize = 8 + 2 + 3 * 8 + 4;
 const RESPONSE_BYTES: usize = 8 + 2 + 1 + 8 + 4;
 const MAX_BODY_BYTES: usize = 1 << 16;
-/// The number in a welcome. Read by 0.1.10, which sends its configured members only if it is not 0.
-const WELCOME_NUMBER: u64 = 1;
+
+/// The names of the optional features that this server has, separated by commas.
+///
+/// To add a frame or a log entry that the last release would reject, add a name, and use the
+/// feature only with peers that have announced it. A peer ignores the names that it does not know.
+// Read by 0.2.0, which waits for both names. Every server of that release has these features.
+const CAPABILITIES: &[u8] = b"inherited-acls,advanced-zxids";
 
 /// The bit that marks a request for consent to bootstrap.
 ///
@@ -58,8 +62,8 @@ pub(crate) enum Caller {
 /// The response to a [`Hello`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum HelloResponse {
-    /// The connection is accepted, and frames may follow. Contains the responder's capabilities.
-    Welcome(Capabilities),
+    /// The connection is accepted, and frames may follow.
+    Welcome,
     /// The responder has not joined a cluster yet.
     New {
         /// `true` if the responder allows the caller to bootstrap a cluster.
@@ -127,7 +131,7 @@ impl HelloResponse {
         out.put_slice(MAGIC);
         out.put_u16_le(VERSION);
         let (kind, number, body) = match self {
-            HelloResponse::Welcome(capabilities) => (1, WELCOME_NUMBER, capabilities.encode()),
+            HelloResponse::Welcome => (1, 0, Bytes::from_static(CAPABILITIES)),
             HelloResponse::New { consents } => (2, u64::from(*consents), Bytes::new()),
             HelloResponse::Member(ClusterInfo { cluster, initial_members, joined_late }) => {
                 (if *joined_late { 3 } else { 5 }, *cluster, initial_members.encode())
@@ -165,7 +169,7 @@ impl HelloResponse {
         verify_checksum(&bytes)?;
         let body = &bytes[RESPONSE_BYTES..RESPONSE_BYTES + length];
         match kind {
-            1 => Ok(HelloResponse::Welcome(Capabilities::decode(body))),
+            1 => Ok(HelloResponse::Welcome),
             2 => Ok(HelloResponse::New { consents: number > 0 }),
             3 | 5 | 6 => {
                 let initial_members = Membership::decode(body)
@@ -244,21 +248,18 @@ mod tests {
         out
     }
 
+    // Read by 0.2.0.
     #[tokio::test]
-    async fn welcome_has_the_number_and_the_names_that_the_last_release_reads() {
+    async fn welcome_has_the_names_that_the_last_release_reads() {
         let mut sent = Vec::new();
-        HelloResponse::Welcome(Capabilities::all()).send(&mut sent).await.unwrap();
-        let names = "inherited-acls,advanced-zxids,configured-members,connected-sessions,\
-                     session-names,wide-counters";
-        assert_eq!(sent, welcome(1, names));
+        HelloResponse::Welcome.send(&mut sent).await.unwrap();
+        assert_eq!(sent, welcome(0, "inherited-acls,advanced-zxids"));
     }
 
     #[tokio::test]
-    async fn unknown_capabilities_are_skipped() {
-        let bytes = welcome(1, "configured-members,unknown,wide-counters");
-        let response = HelloResponse::receive(&mut &bytes[..]).await.unwrap();
-        let HelloResponse::Welcome(capabilities) = response else { panic!("{response:?}") };
-        assert_eq!(capabilities.encode(), "configured-members,wide-counters".as_bytes());
+    async fn welcome_of_another_release_is_accepted() {
+        let bytes = welcome(1, "inherited-acls,unknown");
+        assert_eq!(HelloResponse::receive(&mut &bytes[..]).await.unwrap(), HelloResponse::Welcome);
     }
 
     #[tokio::test]

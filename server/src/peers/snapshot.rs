@@ -50,7 +50,7 @@ pub(crate) async fn send(
     let mut socket = connector.connect(&connector.resolve(&peer).await?, None).await?;
     hello.send(&mut socket).await?;
     let response = timeout(STALL_TIMEOUT, HelloResponse::receive(&mut socket)).await??;
-    if !matches!(response, HelloResponse::Welcome(_)) {
+    if response != HelloResponse::Welcome {
         return Err(io::Error::other("the peer rejected the snapshot connection"));
     }
 
@@ -78,7 +78,7 @@ pub(crate) async fn send(
         HelloResponse::receive(&mut socket).await
     };
     match timeout(STALL_TIMEOUT, finish).await?? {
-        HelloResponse::Welcome(_) => Ok(()),
+        HelloResponse::Welcome => Ok(()),
         other => Err(io::Error::other(format!("unexpected response to a snapshot: {other:?}"))),
     }
 }

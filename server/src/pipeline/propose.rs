@@ -157,7 +157,7 @@ impl Pipeline {
                 if matches!(draft.body(), Body::Reconfigure(_)) {
                     self.held.hold_except_pings(submission.connection.id);
                 }
-                self.propose(self.fit_to_members(draft), Owner::Request { submission, form });
+                self.propose(draft, Owner::Request { submission, form });
             }
             Ordered::Sync { path } => self.begin_sync(submission, path),
             Ordered::Unlogged(request) => self.queue.push(Waiting::Unlogged(submission, request)),

@@ -1,12 +1,9 @@
 //! Tests of the ACL that a znode gets if a client with credentials names none.
 
-use std::time::Instant;
-
 use pinfold_client::{Acl, Client, ClientBuilder, CreateMode, ErrorCode, MultiOp, Options, Perms};
 use pinfold_server::Server;
 use pinfold_state::acl::digest_id;
 use pinfold_testkit::ensemble::Ensemble;
-use pinfold_testkit::raw_client::PATIENCE;
 
 const OWNER: &str = "owner:one";
 const TEAM: &str = "team:two";
@@ -107,34 +104,25 @@ async fn request_that_the_client_accepts_fits_the_server_with_its_mark() {
 }
 
 #[test]
-fn children_stay_private_after_a_restart_without_one_member() {
-    let mut ensemble = Ensemble::with(3, "snapCount=2\n");
-    let runtime = tokio::runtime::Runtime::new().unwrap();
-    // Returns `true` if a new child of a private znode is private.
-    let inherits = |address| {
-        runtime.block_on(async {
-            let owner = connect(address, OWNER).await;
-            let mode = CreateMode::PersistentSequential;
-            let parent = owner.create("/a-", "", mode, &Acl::creator_all()).await.unwrap().path;
-            let child = format!("{parent}/b");
-            create(&owner, &child, &Acl::client_default()).await;
-            acl_of(&owner, &child).await == [entry(Perms::ALL, OWNER)]
-        })
-    };
-    // The link to the third server may still be opening.
-    let deadline = Instant::now() + PATIENCE;
-    while !inherits(ensemble.address(0)) {
-        assert!(Instant::now() < deadline, "no child has inherited an ACL");
-    }
-
+fn first_child_is_private_while_a_member_is_down() {
+    let mut ensemble = Ensemble::with(3, "");
+    // The servers that start again have never heard from the third.
     for index in 0..3 {
         ensemble.stop(index);
     }
     for index in 0..2 {
         ensemble.start(index);
     }
+
+    let runtime = tokio::runtime::Runtime::new().unwrap();
     for index in 0..2 {
         ensemble.connect(index);
-        assert!(inherits(ensemble.address(index)), "server {index}");
+        runtime.block_on(async {
+            let owner = connect(ensemble.address(index), OWNER).await;
+            let (parent, child) = (format!("/{index}"), format!("/{index}/child"));
+            create(&owner, &parent, &Acl::creator_all()).await;
+            create(&owner, &child, &Acl::client_default()).await;
+            assert_eq!(acl_of(&owner, &child).await, [entry(Perms::ALL, OWNER)], "server {index}");
+        });
     }
 }

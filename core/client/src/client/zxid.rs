@@ -16,8 +16,8 @@ pub async fn read_zxid(client: &Client) -> Result<i64, Error> {
     Ok(client.shared().last_zxid.load(Ordering::Relaxed))
 }
 
-/// Asks the ensemble to move its zxid to the clock, as a restore does. This has no effect unless
-/// all of its servers support it.
+/// Asks the ensemble to move its zxid to the clock, as a restore does. This has no effect on a
+/// server that does not support it.
 ///
 /// # Errors
 /// Returns an error if the request fails.

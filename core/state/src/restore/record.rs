@@ -27,10 +27,6 @@ pub(crate) struct Skip {
 }
 
 impl RestoreRecord {
-    pub(crate) fn is_empty(&self) -> bool {
-        self.discarded.is_empty() && self.skips.is_empty()
-    }
-
     /// Returns how far restores have advanced the counter of `node` since its children changed.
     pub(crate) fn skipped(&self, node: &Node) -> i32 {
         let later = self.skips.iter().rev().filter(|skip| node.pzxid < skip.zxid);

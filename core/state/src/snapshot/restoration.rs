@@ -11,7 +11,7 @@ use arcstr::ArcStr;
 use bytes::Bytes;
 use pinfold_proto::Configuration;
 
-use super::{FORMAT, FORMAT_WITHOUT_ATTACHMENTS, HEADER, INHERITED_ACLS, NODES, PENDING, SESSIONS};
+use super::{FORMAT, FORMAT_WITHOUT_ATTACHMENTS, HEADER, NODES, PENDING, SESSIONS};
 use crate::acl::AclList;
 use crate::codec::{CodecError, Reader};
 use crate::initial::ROOT;
@@ -44,7 +44,6 @@ enum Content {
         nodes: i64,
         lost_zxids: Range<i64>,
         restores: RestoreRecord,
-        has_inherited_acls: bool,
     },
     Sessions(Vec<(i64, Session)>),
     Pending(Configuration),
@@ -100,8 +99,7 @@ impl BlockReader {
         let lost_zxids = if input.is_empty() { 0..0 } else { input.i64()?..input.i64()? };
         let restores =
             if input.is_empty() { RestoreRecord::default() } else { RestoreRecord::decode(input)? };
-        let has_inherited_acls = !input.is_empty() && input.u8()? & INHERITED_ACLS != 0;
-        Ok(Content::Header { last_zxid, sessions, nodes, lost_zxids, restores, has_inherited_acls })
+        Ok(Content::Header { last_zxid, sessions, nodes, lost_zxids, restores })
     }
 
     fn session(&self, input: &mut Reader<'_>) -> Result<(i64, Session), CodecError> {
@@ -176,16 +174,8 @@ impl Restoration {
     pub(super) fn add_part(&mut self, Part(content): Part) -> Result<(), CodecError> {
         let machine = &mut self.machine;
         match content {
-            Content::Header {
-                last_zxid,
-                sessions,
-                nodes,
-                lost_zxids,
-                restores,
-                has_inherited_acls,
-            } => {
+            Content::Header { last_zxid, sessions, nodes, lost_zxids, restores } => {
                 machine.restores = restores;
-                machine.has_inherited_acls = has_inherited_acls;
                 machine.lost_zxids = lost_zxids;
                 machine.last_zxid = last_zxid;
                 self.expected_sessions = sessions;

@@ -460,22 +460,11 @@ fn unused_container_is_collected_after_timeout() {
     assert_eq!(fixture.op(collect("/c", 50)), Outcome::Done(OpOutcome::Deleted));
 }
 
+// Read by 0.2.0.
 #[test]
-fn first_inheriting_create_is_remembered_across_snapshots() {
-    let mut fixture = Fixture::new();
-    let is_remembered = |machine: &StateMachine| {
-        StateMachine::restore(machine.snapshot().blocks()).unwrap().has_inherited_acls()
-    };
-    fixture.created("/a", 0);
-    assert!(!is_remembered(&fixture.machine));
-
-    let mut op = create("/a", 0);
-    if let Op::Create { inherits_acl, .. } = &mut op {
-        *inherits_acl = true;
-    }
-    // Even a create that fails is in the log.
-    assert_eq!(fixture.failed(op), ErrorCode::NodeExists);
-    assert!(is_remembered(&fixture.machine));
+fn snapshot_has_the_flag_that_lets_creates_inherit() {
+    let header = StateMachine::new().snapshot().blocks().next().unwrap();
+    assert_eq!(header.last(), Some(&1));
 }
 
 #[test]

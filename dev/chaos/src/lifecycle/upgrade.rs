@@ -18,11 +18,11 @@ const HELLO_PREFIX: &[u8] = b"PINFPEER\x01\x00";
 /// The length of a hello's response before its body: the prefix, a kind, a number and a length.
 const RESPONSE_HEAD_BYTES: usize = HELLO_PREFIX.len() + 1 + 8 + 4;
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+/// The number of writes after which every server has taken another snapshot.
+const WRITES_PER_SNAPSHOT: usize = 4000;
 
-// Read by 0.1.10.
-const WELCOME_NUMBER: u64 = 1;
-const WELCOME_NAMES: [&str; 4] =
-    ["configured-members", "connected-sessions", "session-names", "wide-counters"];
+// Read by 0.2.0.
+const WELCOME_NAMES: [&str; 2] = ["inherited-acls", "advanced-zxids"];
 
 /// Upgrades the servers of the program `released` one at a time. Each version leads the other.
 pub(super) async fn run(deployment: &mut Deployment, released: &Path) -> Result<()> {
@@ -46,12 +46,26 @@ pub(super) async fn run(deployment: &mut Deployment, released: &Path) -> Result<
 
     deployment.rolling_restart(&[3]).await?;
     deployment.step("create children of a private znode in the session from before the upgrade");
-    with_timeout("a child to inherit its ACL", async {
-        while !create_private_child(&owner).await? {}
-        Ok(())
-    })
-    .await?;
-    deployment.kill_each_and_verify(&[1, 2, 3]).await
+    create_private_child(&owner).await?;
+    outdate_log(&owner).await?;
+    deployment.kill_each_and_verify(&[1, 2, 3]).await?;
+
+    // Read by 0.2.0: without the flag in a snapshot, these servers would wait for the third.
+    deployment.step("start two released servers from the snapshots of the current ones");
+    deployment.cluster.program = released.to_owned();
+    deployment.start(&[1, 2]).await?;
+    create_private_child(&log_in(deployment.cluster.hosts(1..=2)).await?).await
+}
+
+/// Writes until the servers no longer need the earlier entries of their logs to start.
+async fn outdate_log(client: &Client) -> Result<()> {
+    let path =
+        client.create("/padding", "", CreateMode::Persistent, &Acl::open_unsafe()).await?.path;
+    let writes: Vec<_> = (0..WRITES_PER_SNAPSHOT).map(|_| client.set(&path, "", -1)).collect();
+    for write in writes {
+        write.await?;
+    }
+    Ok(())
 }
 
 /// Opens a session with a password on the servers at `hosts`.
@@ -61,8 +75,8 @@ async fn log_in(hosts: String) -> Result<Client> {
     Ok(Client::connect(options).await?)
 }
 
-/// Creates a private znode, and a child without an ACL. Returns `true` if the child is private.
-async fn create_private_child(client: &Client) -> Result<bool> {
+/// Creates a private znode, and a child without an ACL, which must be private too.
+async fn create_private_child(client: &Client) -> Result<()> {
     let create = async || {
         let mode = CreateMode::PersistentSequential;
         let parent = client.create("/private-", "", mode, &Acl::creator_all()).await?.path;
@@ -70,16 +84,18 @@ async fn create_private_child(client: &Client) -> Result<bool> {
         client.create(&child, "", CreateMode::Persistent, &Acl::client_default()).await?;
         client.get_acl(&child).await
     };
-    with_timeout("a create with credentials", async {
+    let acl = with_timeout("a create with credentials", async {
         loop {
             match create().await {
-                Ok((acl, _)) => return Ok(acl != Acl::open_unsafe()),
+                Ok((acl, _)) => return Ok(acl),
                 Err(error) => ensure!(!client.state().is_final(), "the session was lost: {error}"),
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     })
-    .await
+    .await?;
+    ensure!(acl != Acl::open_unsafe(), "the child of a private znode is open");
+    Ok(())
 }
 
 /// Transfers leadership until one of `hosts` leads.
@@ -120,20 +136,16 @@ async fn hold_session(deployment: &Deployment, host: usize) -> Result<()> {
 
 /// Checks the welcome that server `to` sends to server `from`, which must be stopped.
 ///
-/// Without most of its values, a released server would silently stop using a feature.
+/// Without its names, a released server would silently stop using a feature.
 fn check_welcome(from: usize, to: usize) -> Result<()> {
     // A server tells a caller without a cluster the ID of its own.
     let (cluster, _) = send_hello(0, from, to)?;
-    let (number, body) = send_hello(cluster, from, to)?;
+    let (_, body) = send_hello(cluster, from, to)?;
 
     let body = String::from_utf8_lossy(&body);
     let mut missing = WELCOME_NAMES.to_vec();
     missing.retain(|name| !body.split(',').any(|found| found == *name));
-    ensure!(
-        number == WELCOME_NUMBER && missing.is_empty(),
-        "the welcome has the number {number}, expected {WELCOME_NUMBER}, and lacks the names \
-         {missing:?}"
-    );
+    ensure!(missing.is_empty(), "the welcome lacks the names {missing:?}");
     Ok(())
 }
 

@@ -29,7 +29,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 91] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 90] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -94,11 +94,6 @@ impl Bug {
             "late-handshake",
             server(Fault::LateHandshake),
             "a handshake that its client has abandoned takes the session away later",
-        ),
-        (
-            "unannounced-format",
-            server(Fault::UnannouncedFormat),
-            "a server writes a new kind of entry before every member has announced it",
         ),
         (
             "early-disconnect",

@@ -43,7 +43,6 @@ struct ServerWorld {
     disk: SimDisk,
     crashes_at_membership: Arc<AtomicBool>,
     lookup_time: Option<Duration>,
-    has_previous_formats: bool,
     bug: Option<Bug>,
 }
 
@@ -138,10 +137,6 @@ impl environment::World for ServerWorld {
         self.check(&[5, id, index, digest], |checks| checks.on_digest(id, index, digest));
     }
 
-    fn has_previous_formats(&self) -> bool {
-        self.has_previous_formats
-    }
-
     fn is_planted(&self, fault: environment::Fault) -> bool {
         match self.bug.and_then(Bug::server_fault) {
             Some(environment::Fault::AckBeforePersist) => {
@@ -232,7 +227,6 @@ pub(crate) struct Server {
     wall_ms: Arc<AtomicI64>,
     pub(crate) clock_skew_ms: i64,
     starts: u64,
-    starts_before_upgrade: u64,
     seed: u64,
     zoo_cfg: String,
     log: LogOptions,
@@ -283,8 +277,6 @@ impl Server {
             let marker = disk.create(Path::new("/data/initialize"));
             marker.and_then(|_| disk.sync_dir(Path::new("/data"))).expect("the disk has no faults");
         }
-        let starts_before_upgrade = config.starts_before_upgrade(id);
-        recorder.with(|checks| checks.formats.set_previous(id, starts_before_upgrade > 0));
         Server {
             id,
             disk,
@@ -304,7 +296,6 @@ impl Server {
             wall_ms: Arc::new(AtomicI64::new(EPOCH_MS)),
             clock_skew_ms: 0,
             starts: 0,
-            starts_before_upgrade,
             seed,
             zoo_cfg,
             log: log_options(config),
@@ -340,9 +331,6 @@ impl Server {
     fn next_environment(&mut self) -> Environment {
         self.starts += 1;
         let random = Random::new(self.seed ^ (self.id << 40) ^ (self.starts << 8));
-        let has_previous_formats = self.starts <= self.starts_before_upgrade
-            && self.recorder.with(|checks| checks.formats.is_previous(self.id));
-        self.recorder.with(|checks| checks.formats.set_previous(self.id, has_previous_formats));
         let world = ServerWorld {
             host: self.host.clone(),
             recorder: self.recorder.clone(),
@@ -351,7 +339,6 @@ impl Server {
             disk: self.disk.clone(),
             crashes_at_membership: self.crashes_at_membership.clone(),
             lookup_time: self.lookup_time,
-            has_previous_formats,
             bug: self.bug,
         };
         let hides_mounts = self.bug.and_then(Bug::disk_defect) == Some(Defect::HidesMounts);

@@ -1,4 +1,4 @@
-//! A client whose requests need the kinds of log entry that the last release lacks.
+//! A client that checks that no child of a private znode is open, whichever members are down.
 
 use std::time::Duration;
 
@@ -29,9 +29,6 @@ pub(crate) async fn run(host: Host, server: u64) {
 }
 
 async fn create_child(client: &Client, host: &Host) -> Result<(), Error> {
-    let recorder = host.network.recorder();
-    let must_inherit = recorder.with(|checks| checks.model.state().has_inherited_acls());
-    // The reply to this write also shows that the server has applied all earlier entries.
     match client.create(PARENT, "", CreateMode::Persistent, &Acl::creator_all()).await {
         Err(error) if !error.is(ErrorCode::NodeExists) => return Err(error),
         _ => {}
@@ -41,6 +38,6 @@ async fn create_child(client: &Client, host: &Host) -> Result<(), Error> {
     let mode = CreateMode::EphemeralSequential;
     let path = client.create(&prefix, "", mode, &Acl::client_default()).await?.path;
     let is_open = client.get_acl(&path).await?.0 == Acl::open_unsafe();
-    recorder.check(|_| verify!(!must_inherit || !is_open, "{path} is open to everyone"));
+    host.network.recorder().check(|_| verify!(!is_open, "{path} is open to everyone"));
     client.delete(&path, -1).await
 }
