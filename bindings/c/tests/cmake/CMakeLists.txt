@@ -8,7 +8,7 @@ project(hello C CXX)
 # The C++ targets must raise the standard.
 set(CMAKE_CXX_STANDARD 11)
 
-find_package(Pinfold 0.2 REQUIRED)
+find_package(Pinfold 0.3 REQUIRED)
 
 add_executable(shared ${SOURCES}/hello.c)
 target_link_libraries(shared Pinfold::pinfold)
