@@ -7,7 +7,7 @@ use pinfold_server::{Config, Server};
 use tempfile::TempDir;
 
 use crate::wire::handshake;
-use crate::{RawClient, ask, free_port};
+use crate::{RawClient, ask, free_port, pause};
 
 /// An in-process ensemble. Servers are indexed from 0, and each server's `myid` is its index plus
 /// 1.
@@ -86,7 +86,7 @@ impl Ensemble {
         loop {
             match RawClient::open(&self.address(index), request) {
                 Some(client) => return client,
-                None => std::thread::yield_now(),
+                None => pause(),
             }
         }
     }
@@ -99,6 +99,7 @@ impl Ensemble {
             if ask(&self.address(index), "srvr").contains("Mode: leader") {
                 return index;
             }
+            pause();
         }
     }
 

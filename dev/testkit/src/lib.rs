@@ -7,6 +7,7 @@
 pub mod certificates;
 pub mod ensemble;
 pub mod http;
+mod polling;
 pub mod raw_client;
 pub mod relay;
 pub mod target;
@@ -14,5 +15,6 @@ pub mod tls;
 pub mod wire;
 
 pub use pinfold_process::{self as process, ServerProcess, free_port};
+pub use polling::pause;
 pub use raw_client::{RawClient, ask};
 pub use target::Target;

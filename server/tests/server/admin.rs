@@ -157,7 +157,7 @@ fn readiness_probe_fails_until_a_leader_is_elected() {
     let reply = loop {
         match get(&address, "/readyz") {
             Ok(reply) => break reply,
-            Err(_) => std::thread::yield_now(),
+            Err(_) => pinfold_testkit::pause(),
         }
     };
     assert_eq!(reply.status, 503, "{}", reply.text());
@@ -167,7 +167,7 @@ fn readiness_probe_fails_until_a_leader_is_elected() {
     let second = ensemble.begin(1);
     let _servers = (first.join().unwrap(), second.join().unwrap());
     while get(&address, "/readyz").unwrap().status != 200 {
-        std::thread::yield_now();
+        pinfold_testkit::pause();
     }
     assert_eq!(command(&address, "leader")["leader_ip"], "127.0.0.1");
     assert_eq!(command(&address, "zabstate")["zabstate"], "broadcast");

@@ -192,13 +192,13 @@ fn observers_serve_clients_but_do_not_vote() {
         if expected.iter().all(|line| mntr.contains(&format!("\nzk_{line}\n"))) {
             break;
         }
-        std::thread::yield_now();
+        pinfold_testkit::pause();
     }
     // Three of the four servers are still running. However, one of the two voters is stopped, so
     // there is no quorum.
     ensemble.stop(1 - leader);
     while !query(&ensemble, 3, "conf").contains("not currently serving") {
-        std::thread::yield_now();
+        pinfold_testkit::pause();
     }
     assert!(RawClient::open(&ensemble.address(2), &handshake(10_000)).is_none());
     ensemble.start(1 - leader);
@@ -270,7 +270,7 @@ fn read_only_clients_are_served_without_a_quorum() {
     ensemble.stop(1);
     ensemble.stop(2);
     while ask(&ensemble.address(0), "isro") != "ro" {
-        std::thread::yield_now();
+        pinfold_testkit::pause();
     }
     assert!(ask(&ensemble.address(0), "srvr").contains("Mode: read-only"));
     assert!(RawClient::open(&ensemble.address(0), &handshake(10_000)).is_none());

@@ -1,7 +1,5 @@
 //! Tests of bootstrapping an ensemble, and of changing its membership by editing zoo.cfg.
 
-use std::thread::yield_now;
-
 use pinfold_proto::OpCode;
 use pinfold_proto::records::SyncRequest;
 use pinfold_testkit::ensemble::Ensemble;
@@ -40,7 +38,7 @@ fn wait_for_members(client: &mut RawClient, expected: &[usize]) {
         if text.matches("server.").count() == expected.len() && expected.iter().all(is_listed) {
             return;
         }
-        yield_now();
+        pinfold_testkit::pause();
     }
 }
 
@@ -50,7 +48,7 @@ fn majority_bootstraps_the_ensemble_and_the_last_server_joins() {
     let first = ensemble.begin(0);
     let first_address = address(&ensemble, 0);
     while std::net::TcpStream::connect(&first_address).is_err() {
-        yield_now();
+        pinfold_testkit::pause();
     }
     assert_eq!(ask(&first_address, "ruok"), "imok");
     assert_eq!(ask(&first_address, "isro"), "null");

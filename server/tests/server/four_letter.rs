@@ -305,7 +305,7 @@ fn most_words_are_unavailable_without_a_leader() {
     ensemble.stop(1);
     let query = |word| ask(&ensemble.address(0), word);
     while query("isro") != "null" {
-        std::thread::yield_now();
+        pinfold_testkit::pause();
     }
     assert_eq!(query("ruok"), "imok");
     assert!(query("envi").starts_with("Environment:\n"));

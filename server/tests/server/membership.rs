@@ -67,7 +67,7 @@ impl Member {
             if let Some(client) = RawClient::open(&self.address(), &wire::handshake(10_000)) {
                 return client;
             }
-            thread::yield_now();
+            pinfold_testkit::pause();
         }
     }
 }

@@ -307,7 +307,7 @@ fn wait_for_failed_handshakes(server: &Server, count: &str) {
     while metric(server, "zk_unsuccessful_handshake") != count
         || metric(server, "zk_outstanding_tls_handshake") != "0"
     {
-        std::thread::yield_now();
+        pinfold_testkit::pause();
     }
 }
 
@@ -348,7 +348,7 @@ fn handshakes_over_the_limit_are_rejected() {
     // slot, so the second one exceeds the limit.
     let sockets = [(); 2].map(|()| TcpStream::connect(address).unwrap());
     while metric(&server, "zk_tls_handshake_exceeded") == "0" {
-        std::thread::yield_now();
+        pinfold_testkit::pause();
     }
     assert_eq!(metric(&server, "zk_outstanding_tls_handshake"), "1");
     drop(sockets);

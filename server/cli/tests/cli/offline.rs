@@ -30,7 +30,7 @@ fn populated_directory() -> TempDir {
         // Wait for the first snapshot to finish. The server does not start a second snapshot while
         // it is still writing the first.
         while round == 50 && finished_snapshots(directory.path()) == 0 {
-            std::thread::yield_now();
+            pinfold_testkit::pause();
         }
     }
     drop(client);

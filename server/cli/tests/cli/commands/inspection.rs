@@ -106,7 +106,7 @@ fn follow_mirrors_changes_until_interrupted() {
     // An ACL change triggers no watch event, so only the final comparison copies it.
     stdout_of(&old, &["acl", "/app/later", "world:anyone:r"]);
     while stdout_of(&new, &["ls", "/app"]) != "later\n" {
-        std::thread::yield_now();
+        pinfold_testkit::pause();
     }
     following.signal("-INT");
     assert_eq!(following.line(), "both are the same: 3 znodes; clients can switch to the copy");

@@ -105,7 +105,7 @@ fn watch_with_a_stalled_reader_ends_at_the_limit() {
     let mut watching = Running::start(command);
     let mut log = BufReader::new(watching.child.stderr.take().unwrap()).lines();
     while ask(&server.address(), "mntr").contains("zk_watch_count\t0\n") {
-        std::thread::yield_now();
+        pinfold_testkit::pause();
     }
     // The client holds 100,000 events, and the pipe about 4,000.
     let mut client = RawClient::connect(&server.address());

@@ -95,7 +95,7 @@ impl Files {
         for index in 0..3 {
             while !fs::read_to_string(self.zoo_cfg(index)).unwrap().contains(&name) {
                 assert!(Instant::now() < deadline, "server {} kept its files", index + 1);
-                thread::yield_now();
+                pinfold_testkit::pause();
             }
         }
     }

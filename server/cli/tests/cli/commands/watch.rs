@@ -12,7 +12,7 @@ use super::{Running, pinfold, server};
 fn start(server: &Server, args: &[&str]) -> Running {
     let watch = Running::start(pinfold(server, &[&["watch"], args].concat()));
     while ask(&server.address(), "mntr").contains("zk_watch_count\t0\n") {
-        std::thread::yield_now();
+        pinfold_testkit::pause();
     }
     watch
 }
