@@ -21,4 +21,4 @@ UV_PYTHON_BIN_DIR=$tools/python "$tools/bin/uv" python install 3.14t
 export PATH="$PATH:$tools/python"
 
 cargo x packages --no-build --target "$target" --out "$packages"
-cargo x test rust python node c cpp
+cargo x test rust python node c cpp rust-extended python-extended node-extended c-extended

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
+import { extended } from "./extended.mjs";
 
 const PROGRAM = `
 const { Server, Client } = require("pinfold");
@@ -39,7 +40,7 @@ test("a bundle works with the native module copied or the package external", asy
   }
 });
 
-test("an ES module bundle works with the banner from the README", async (t) => {
+extended("an ES module bundle works with the banner from the README", async (t) => {
   const dir = mkdtempSync(join(tmpdir(), "pinfold-bundle-"));
   t.after(() => rmSync(dir, { recursive: true }));
   const packageDir = fileURLToPath(new URL("..", import.meta.url));

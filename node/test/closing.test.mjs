@@ -1,6 +1,7 @@
 // Tests that using a client while it is closing never crashes the process.
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { extended } from "./extended.mjs";
 import { run } from "./fixtures.mjs";
 
 /**
@@ -26,7 +27,7 @@ async function runServiceWatcher(listener) {
   return await ended;
 }
 
-test("closing does not trigger a listener for the session's own ephemeral znode", async () => {
+extended("closing does not trigger a listener for the session's own ephemeral znode", async () => {
   // Closing the client deletes the session's ephemeral znode. This deletion must not trigger the
   // listener, because the listener would then try to read from a closed client.
   for (const listener of ["() => void list()", "list", "async () => { await list(); }"]) {

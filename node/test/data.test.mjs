@@ -10,6 +10,7 @@ import {
   PersistentNode,
   TreeCache,
 } from "../index.mjs";
+import { extended } from "./extended.mjs";
 import { connect, failing, room } from "./fixtures.mjs";
 
 const next = async (events) => (await events.next()).value;
@@ -145,7 +146,7 @@ test("tree cache: filled from the start, and usable after a loop was left", asyn
   await assert.rejects(TreeCache.start(client, path, { signal }), failing("CANCELLED"));
 });
 
-test("tree cache: of changes that nobody takes the last of each znode are told", async (t) => {
+extended("tree cache: of changes that nobody takes the last of each znode are told", async (t) => {
   const client = await connect(t);
   const path = await room(client);
   const cache = await TreeCache.start(client, path);

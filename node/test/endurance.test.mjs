@@ -8,6 +8,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { Lock, LockingQueue, Queue } from "../index.mjs";
+import { extended } from "./extended.mjs";
 import { connect, hosts, room } from "./fixtures.mjs";
 
 const COUNT = Number(process.env.PINFOLD_CANCELS ?? 60);
@@ -74,7 +75,7 @@ test("cancelled takes neither lose nor duplicate queue items", async (t) => {
   assert.deepEqual(numbers, items);
 });
 
-test("cancelled acquires do not block the lock", async (t) => {
+extended("cancelled acquires do not block the lock", async (t) => {
   const client = await connect(t, SESSION);
   const lock = new Lock(client, `${await room(client)}/lock`);
   let holders = 0;
@@ -90,7 +91,7 @@ test("cancelled acquires do not block the lock", async (t) => {
   assert.deepEqual(await lock.participants(), []);
 });
 
-test("cancelled consumes leave the item available to other consumers", async (t) => {
+extended("cancelled consumes leave the item available to other consumers", async (t) => {
   const client = await connect(t, SESSION);
   const queue = new LockingQueue(client, `${await room(client)}/queue`);
   await queue.put("one");
@@ -103,7 +104,7 @@ test("cancelled consumes leave the item available to other consumers", async (t)
 
 const script = fileURLToPath(new URL("long/resources.mjs", import.meta.url));
 
-test("heavy use does not leak threads, file descriptors or memory", async () => {
+extended("heavy use does not leak threads, file descriptors or memory", async () => {
   const run = promisify(execFile)(process.execPath, ["--expose-gc", script, hosts, "0.005"]);
   // If the script finds a leak, the promise rejects with the script's output.
   assert.match((await run).stdout, /operations.*watches.*connects.*workers/s);

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 import { Client, LeaderElection, Lock, Master, Server, TaskQueue, Worker } from "../index.mjs";
+import { extended } from "./extended.mjs";
 import { connect, hosts, room, seen } from "./fixtures.mjs";
 
 /** A worker for one task at a time, and its queue; `alive` tells whether it still does tasks. */
@@ -206,7 +207,7 @@ test("a root that is forbidden is told with its path", async (t) => {
   }
 });
 
-test("the wait for the tasks in hand can be given up", async (t) => {
+extended("the wait for the tasks in hand can be given up", async (t) => {
   const client = await connect(t);
   const root = `${await room(client)}/app`;
   const master = await Master.start(client, root, { id: "m" });

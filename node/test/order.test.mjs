@@ -1,24 +1,28 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { extended } from "./extended.mjs";
 import { connect, room } from "./fixtures.mjs";
 
-test("10,000 pipelined calls: every event comes before the reply that follows it", async (t) => {
-  const client = await connect(t, { sessionTimeoutMs: 30_000 });
-  const at = await room(client);
-  const seen = [];
-  const calls = [];
-  for (let round = 0; round < 5_000; round += 1) {
-    const event = ({ kind }) => seen.push(`event ${round} ${kind}`);
-    calls.push(client.get(at, event).then(() => seen.push(`get ${round}`)));
-    calls.push(client.set(at, String(round)).then(() => seen.push(`set ${round}`)));
-  }
-  await Promise.all(calls);
-  const wanted = [];
-  for (let round = 0; round < 5_000; round += 1) {
-    wanted.push(`get ${round}`, `event ${round} data_changed`, `set ${round}`);
-  }
-  assert.deepEqual(seen, wanted);
-});
+extended(
+  "10,000 pipelined calls: every event comes before the reply that follows it",
+  async (t) => {
+    const client = await connect(t, { sessionTimeoutMs: 30_000 });
+    const at = await room(client);
+    const seen = [];
+    const calls = [];
+    for (let round = 0; round < 5_000; round += 1) {
+      const event = ({ kind }) => seen.push(`event ${round} ${kind}`);
+      calls.push(client.get(at, event).then(() => seen.push(`get ${round}`)));
+      calls.push(client.set(at, String(round)).then(() => seen.push(`set ${round}`)));
+    }
+    await Promise.all(calls);
+    const wanted = [];
+    for (let round = 0; round < 5_000; round += 1) {
+      wanted.push(`get ${round}`, `event ${round} data_changed`, `set ${round}`);
+    }
+    assert.deepEqual(seen, wanted);
+  },
+);
 
 test("the same for code that awaits: its continuation and callbacks interleave", async (t) => {
   const client = await connect(t);

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { App, Barrier, Client, Partitioner, Schedules, Server, TaskQueue } from "../index.mjs";
+import { extended } from "./extended.mjs";
 import { connect, hosts, room } from "./fixtures.mjs";
 
 test("a partition's release follows a burst of its writes", async (t) => {
@@ -16,7 +17,7 @@ test("a partition's release follows a burst of its writes", async (t) => {
   assert.equal((await client.get(checkpoint)).stat.version, 3_000);
 });
 
-test("the last switch of a burst wins", async (t) => {
+extended("the last switch of a burst wins", async (t) => {
   const client = await connect(t, { sessionTimeoutMs: 30_000 });
   const root = await room(client);
   const app = new App(root, { hosts });

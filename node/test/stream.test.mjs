@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { EventStream } from "../index.mjs";
+import { extended } from "./extended.mjs";
 
 function streamOf(...events) {
   const stream = new EventStream();
@@ -21,7 +22,7 @@ test("events that arrive between reads keep their order, and close drops them al
   assert.equal((await stream.next()).done, true);
 });
 
-test("reading a long backlog costs no more for each event than reading a short one", () => {
+extended("reading a long backlog costs no more for each event than reading a short one", () => {
   const microsecondsToRead = (streams, length) => {
     const backlogs = Array.from({ length: streams }, () => streamOf());
     for (const stream of backlogs) for (let event = 0; event < length; event++) stream.push(event);

@@ -10,6 +10,7 @@ about the embedded one.
 from __future__ import annotations
 
 import asyncio
+import gc
 import inspect
 import itertools
 import os
@@ -44,6 +45,18 @@ def pytest_configure() -> None:
     prefixes = tuple(re.findall(r"(?m)^\w+", listing.read_text()))
     for name in [name for name in os.environ if name.startswith(prefixes)]:
         del os.environ[name]
+
+
+def pytest_itemcollected(item: pytest.Function) -> None:
+    """Marks each variant as ``extended`` that the test's ``extended_except`` does not name."""
+    marker = item.get_closest_marker("extended_except")
+    if marker is not None and item.callspec.id not in marker.args:
+        item.add_marker(pytest.mark.extended)
+
+
+def pytest_collection_finish() -> None:
+    """Hides the imported modules and the tests from the garbage collector, which saves its time."""
+    gc.freeze()
 
 
 @pytest.hookimpl(tryfirst=True)

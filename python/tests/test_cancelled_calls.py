@@ -73,6 +73,7 @@ async def cancel_randomly(
     return results
 
 
+@pytest.mark.extended_except("asyncio")
 async def test_cancelled_takes_neither_lose_nor_duplicate_items(
     flavour: Flavour, hosts: str
 ) -> None:
@@ -87,6 +88,7 @@ async def test_cancelled_takes_neither_lose_nor_duplicate_items(
             assert sorted(item.data for item in taken) == sorted(items)
 
 
+@pytest.mark.extended_except("sync")
 async def test_cancelled_acquires_do_not_block_the_lock(flavour: Flavour, hosts: str) -> None:
     async with flavour.open(hosts) as client, flavour.open(hosts) as other:
         lock = flavour.module.Lock(client, "/lock")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from test_misuse import run
 
 SCRIPT = """
@@ -84,6 +85,7 @@ def test_waiting_for_a_lock_does_not_block_other_greenlets(hosts: str) -> None:
     assert done.stdout.strip() == "second late impatient b'3'", done.stderr
 
 
+@pytest.mark.extended
 def test_failing_to_connect_does_not_block_other_greenlets(hosts: str) -> None:
     script = """
     try:
@@ -96,6 +98,7 @@ def test_failing_to_connect_does_not_block_other_greenlets(hosts: str) -> None:
     assert done.stdout.strip() == "True", done.stderr
 
 
+@pytest.mark.extended
 def test_a_thread_of_the_pool_can_share_the_client(hosts: str) -> None:
     script = """
     def work():
@@ -110,6 +113,7 @@ def test_a_thread_of_the_pool_can_share_the_client(hosts: str) -> None:
     assert done.stdout.strip() == "/a False", done.stderr
 
 
+@pytest.mark.extended
 def test_a_loss_overtakes_waiting_callbacks(hosts: str) -> None:
     script = """
     hold, calls, lost = pinfold.Lock(client, "/lock").acquire(), [], gevent.event.AsyncResult()
@@ -128,6 +132,7 @@ def test_a_loss_overtakes_waiting_callbacks(hosts: str) -> None:
     assert done.stdout.strip() == "True", done.stderr
 
 
+@pytest.mark.extended
 def test_a_real_thread_can_wait_if_only_the_queues_are_patched(hosts: str) -> None:
     script = """
     from gevent import monkey
@@ -157,6 +162,7 @@ def test_a_real_thread_can_wait_if_only_the_queues_are_patched(hosts: str) -> No
     assert done.stdout.strip() == "True True", done.stderr
 
 
+@pytest.mark.extended
 def test_an_event_does_not_disturb_the_next_sleep_of_a_real_thread(hosts: str) -> None:
     script = """
     from gevent import monkey
@@ -186,6 +192,7 @@ def test_an_event_does_not_disturb_the_next_sleep_of_a_real_thread(hosts: str) -
     assert done.stdout.strip() == "100", done.stderr
 
 
+@pytest.mark.extended
 def test_timeout_of_a_real_thread_with_greenlets_ignores_a_frozen_clock(hosts: str) -> None:
     script = """
     from gevent import monkey

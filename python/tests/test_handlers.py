@@ -151,6 +151,7 @@ async def test_a_system_without_another_thread(hosts: str) -> None:
             threading.stack_size(0)
 
 
+@pytest.mark.extended
 def test_a_handler_that_hangs_keeps_no_program_from_ending(hosts: str) -> None:
     script = """
         import sys, threading
@@ -174,6 +175,7 @@ def test_a_handler_that_hangs_keeps_no_program_from_ending(hosts: str) -> None:
     assert subprocess.run(program, timeout=60, check=False).returncode == 0
 
 
+@pytest.mark.extended_except("sync")
 async def test_a_handler_that_kills_its_process(flavour: Flavour) -> None:
     script = """
         import os, sys, time

@@ -302,6 +302,7 @@ def test_a_forked_child_is_refused(hosts: str) -> None:
     assert run(script, hosts).returncode == 7
 
 
+@pytest.mark.extended
 def test_a_forked_child_keeps_neither_port_nor_directory(tmp_path: pathlib.Path) -> None:
     script = """
         import os, sys, warnings
@@ -327,6 +328,7 @@ def test_a_forked_child_keeps_neither_port_nor_directory(tmp_path: pathlib.Path)
     assert done.returncode == 0, done.stderr
 
 
+@pytest.mark.extended
 def test_an_answer_is_refused_to_a_forked_child(hosts: str) -> None:
     script = """
         import os, signal, sys, warnings
@@ -354,6 +356,7 @@ def test_an_answer_is_refused_to_a_forked_child(hosts: str) -> None:
 
 
 @pytest.mark.parametrize("armed", ["", "client.exists('/x', watch=print)"])
+@pytest.mark.extended_except("")
 def test_a_forgotten_client_does_not_hang_the_exit(hosts: str, armed: str) -> None:
     script = f"""
         import sys, pinfold

@@ -182,6 +182,7 @@ def test_stalled_workers_and_tasks_log_a_warning(hosts: str, records: LogCollect
         namesake.stop()
 
 
+@pytest.mark.extended
 def test_warning_about_many_results_names_the_option(hosts: str, records: LogCollector) -> None:
     with pinfold.Client(hosts) as client:
         client.create("/app")
@@ -193,6 +194,7 @@ def test_warning_about_many_results_names_the_option(hosts: str, records: LogCol
             assert records.wait_for_record(logging.WARNING, "keep_results_ms")
 
 
+@pytest.mark.extended
 def test_forked_child_forwards_its_own_log_records(hosts: str) -> None:
     script = """
         import logging, os, sys, warnings

@@ -8,11 +8,13 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
+import pytest
 from conftest import Flavour, settle
 
 import pinfold
 
 
+@pytest.mark.extended
 def test_client_does_not_leak_memory_threads_or_file_descriptors(hosts: str) -> None:
     script = Path(__file__).with_name("resources.py")
     command = [sys.executable, str(script), hosts, "0.002"]

@@ -37,6 +37,7 @@ async def test_options_of_a_task(flavour: Flavour, hosts: str) -> None:
         assert "1000000" in str(error)
 
 
+@pytest.mark.extended_except("sync")
 async def test_many_tasks_and_what_becomes_of_them(flavour: Flavour, hosts: str) -> None:
     async with flavour.open(hosts) as client:
         queue = flavour.module.TaskQueue(client, "/queue")

@@ -57,6 +57,7 @@ async def unblock_all_waits(module: Any, client: Any, held: list[Any]) -> None:
 
 
 @pytest.mark.parametrize("limit", [0, 0.05, -1])
+@pytest.mark.extended_except("sync-0.05", "asyncio-0")
 async def test_recipe_waits_time_out(flavour: Flavour, hosts: str, limit: float) -> None:
     module = flavour.module
     async with flavour.open(hosts) as other, flavour.open(hosts) as client:
@@ -152,6 +153,7 @@ BLOCKING_CALLS = [
 
 
 @pytest.mark.parametrize("call", BLOCKING_CALLS)
+@pytest.mark.extended_except("lock.acquire()")
 def test_sigint_interrupts_each_blocking_call(hosts: str, call: str) -> None:
     script = f"""
         import os, signal, sys, threading

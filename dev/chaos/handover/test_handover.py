@@ -44,15 +44,16 @@ KINDS: dict[str, dict[str, Any]] = {
 }
 EVENTS = ["none", "join", "sigterm", "sigkill"]
 
-QUICK = {
-    "python_child-backlog-ordinary-none",
-    "python_child-backlog-single-sigterm",
-    "python_child-steps-ordinary-none",
-    "node_child-steps-offer-none",
-    "node_child-steps-offer-sigterm",
-    "python_app-backlog-ordinary-join",
-    "python_app-backlog-offer-sigterm",
-    "node_app-backlog-ordinary-sigterm",
+# The other cells run only with `--all`.
+LEVELS = {
+    "python_child-backlog-ordinary-none": pytest.mark.extended,
+    "python_child-backlog-single-sigterm": pytest.mark.extended,
+    "python_child-steps-ordinary-none": pytest.mark.quick,
+    "node_child-steps-offer-none": pytest.mark.extended,
+    "node_child-steps-offer-sigterm": pytest.mark.quick,
+    "python_app-backlog-ordinary-join": pytest.mark.quick,
+    "python_app-backlog-offer-sigterm": pytest.mark.extended,
+    "node_app-backlog-ordinary-sigterm": pytest.mark.extended,
 }
 
 # The backlog takes longer than the time limits, and a step longer than a job's first deadline.
@@ -144,7 +145,7 @@ def terminate(cell: Cell, worker: subprocess.Popen[bytes], loop: str) -> None:
 def cells() -> Iterator[Any]:
     for cell in itertools.product(HOSTS, LOOPS, KINDS, EVENTS):
         name = "-".join(cell)
-        yield pytest.param(*cell, id=name, marks=[pytest.mark.quick] if name in QUICK else [])
+        yield pytest.param(*cell, id=name, marks=LEVELS.get(name, ()))
 
 
 @pytest.fixture

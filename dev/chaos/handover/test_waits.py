@@ -100,9 +100,13 @@ def quick(value: object) -> Any:
     return pytest.param(value, marks=pytest.mark.quick)
 
 
+def extended(value: object) -> Any:
+    return pytest.param(value, marks=pytest.mark.extended)
+
+
 @pytest.mark.parametrize(
     "source",
-    [quick("ledger.py"), quick("ledger.mjs"), quick("ledger.c"), "ledger.cpp", "ledger.rs"],
+    [quick("ledger.py"), extended("ledger.mjs"), extended("ledger.c"), "ledger.cpp", "ledger.rs"],
 )
 def test_steady_jobs_finish_after_a_slow_holder(scene: Scene, source: str) -> None:
     scene.start_worker(source)

@@ -5,7 +5,9 @@
 
 pub(crate) mod deadline;
 mod executables;
+mod extended;
 pub(crate) mod handover;
+pub(crate) mod level;
 pub mod parallel;
 mod parts;
 mod progress;
@@ -86,7 +88,7 @@ pub(crate) fn run(mut args: Args) -> Result<()> {
             println!("{command}:");
             for part in parts::of(level) {
                 let command = part.command_line(args.all, &[]).join(" ");
-                println!("  {:16} {}\n{:20} cargo x {command}", part.name, part.description, "");
+                println!("  {:17} {}\n{:21} cargo x {command}", part.name, part.description, "");
             }
         }
         return Ok(());
@@ -202,9 +204,9 @@ fn print_summary(outcomes: &[Outcome], seconds: u64) {
     println!();
     for Outcome { name, report: Report { passed, failed, .. }, duration, .. } in outcomes {
         let (status, seconds) = (if *failed == 0 { "ok" } else { "FAILED" }, duration.as_secs());
-        println!("{name:16} {status:7} {passed:6} passed {failed:4} failed {seconds:5} s");
+        println!("{name:17} {status:7} {passed:6} passed {failed:4} failed {seconds:5} s");
     }
-    println!("{:16} {seconds:39} s", "all");
+    println!("{:17} {seconds:39} s", "all");
 
     let failed_parts = outcomes.iter().filter(|outcome| outcome.report.failed > 0);
     for outcome in failed_parts.filter(|outcome| !outcome.output.is_empty()) {

@@ -6,6 +6,7 @@ import { mkdirSync, realpathSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { App } from "../../index.mjs";
+import { extended } from "../extended.mjs";
 import { hosts } from "../fixtures.mjs";
 import { program, project } from "./project.mjs";
 
@@ -61,11 +62,13 @@ for (const [habit, agent] of Object.entries(AGENTS)) {
     "syntax.mjs": "export const a = 1;\nconst = 2;",
   });
 
-  test(`a worker runs with a preloaded module that ${habit}`, async (t) => {
+  const declare = habit === "prints" ? test : extended;
+
+  declare(`a worker runs with a preloaded module that ${habit}`, async (t) => {
     assert.equal(await work(t, dir, "--require ./agent.cjs", "tasks.cjs").get(), "loaded");
   });
 
-  test(`a syntax error is located despite a preloaded module that ${habit}`, async (t) => {
+  declare(`a syntax error is located despite a preloaded module that ${habit}`, async (t) => {
     const { status, log } = await work(t, dir, "--require ./agent.cjs", "syntax.mjs").ended;
     assert.equal(status, 125);
     assert.match(log, /syntax\.mjs:2/);
@@ -80,7 +83,7 @@ test("a preloaded module that fails is not blamed on the package", async (t) => 
   assert.doesNotMatch(log, /install the current pinfold/);
 });
 
-test("a wrapper's filter can pass Node's output on after Node has exited", async (t) => {
+extended("a wrapper's filter can pass Node's output on after Node has exited", async (t) => {
   const dir = project({ "tasks.cjs": tasks("1") });
   const filter = "while kill -0 $$ 2>/dev/null; do sleep 0.05; done; exec cat";
   const wrapper = `#!/usr/bin/env bash\nexec > >(${filter})\nexec "${process.execPath}" "$@"\n`;
@@ -90,8 +93,9 @@ test("a wrapper's filter can pass Node's output on after Node has exited", async
 
 for (const extension of ["jsx", "tsx"]) {
   const file = `tasks.${extension}`;
+  const declare = extension === "tsx" ? test : extended;
 
-  test(`a .${extension} file is found, started and reloaded`, async (t) => {
+  declare(`a .${extension} file is found, started and reloaded`, async (t) => {
     const dir = project({ "loader.cjs": JSX_LOADER, [file]: tasks("1") });
     const worker = work(t, dir, "--require ./loader.cjs", "tasks", "--reload");
     assert.equal(await worker.get(), 1);
@@ -104,13 +108,13 @@ for (const extension of ["jsx", "tsx"]) {
     assert.equal(await worker.get(), 2);
   });
 
-  test(`a .${extension} file without a loader gets the advice to use tsx`, async (t) => {
+  declare(`a .${extension} file without a loader gets the advice to use tsx`, async (t) => {
     const { log } = await work(t, project({ [file]: tasks("1") }), "", file).ended;
     assert.match(log, /Node cannot run JSX; .*--import tsx/);
   });
 }
 
-test("a component does not hide the directory of the same name", async (t) => {
+extended("a component does not hide the directory of the same name", async (t) => {
   const dir = project({ "jobs.tsx": "export const Jobs = () => <ul />;" });
   mkdirSync(join(dir, "jobs"));
   writeFileSync(join(dir, "jobs/index.js"), tasks('"index"'));

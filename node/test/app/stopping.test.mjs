@@ -8,6 +8,7 @@ import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { App, currentTask, Server } from "../../index.mjs";
+import { extended } from "../extended.mjs";
 import { hosts } from "../fixtures.mjs";
 import { project } from "./project.mjs";
 
@@ -69,7 +70,7 @@ test("an outage uses no attempt, and does not stop a last attempt", async (t) =>
   assert.deepEqual(starts.sort(), ["first", "first", "last"]);
 });
 
-test("a retry waits for the handler that timed out, but not forever", async (t) => {
+extended("a retry waits for the handler that timed out, but not forever", async (t) => {
   const app = new App(`/overlap-${process.pid}`, { hosts });
   t.after(() => app.close({ graceMs: 0 }));
   const handler = async (hangs) => {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { withEager, withRecording } from "../../dist/testing.js";
 import { App, Client, LeaderElection, Server, TaskQueue } from "../../index.mjs";
+import { extended } from "../extended.mjs";
 import { connect, failing, hosts } from "../fixtures.mjs";
 
 const HOUR_MS = 3_600_000;
@@ -47,7 +48,7 @@ function generate(next, depth) {
   ])();
 }
 
-test("a generated value arrives unchanged, or submit rejects it", async (t) => {
+extended("a generated value arrives unchanged, or submit rejects it", async (t) => {
   const app = newApp(t, { serializer });
   const echo = app.task("echo", (value) => value);
   await app.worker();

@@ -6,6 +6,7 @@ import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { App } from "../../index.mjs";
+import { extended } from "../extended.mjs";
 import { hosts } from "../fixtures.mjs";
 import { program, project } from "./project.mjs";
 
@@ -53,7 +54,7 @@ test("a task that exits, throws later or spins costs only its own attempt", asyn
   assert.equal(await (await app.remote("add").submit(text, "!")).result(), `${text}!`);
 });
 
-test("a stopped neighbour only runs again if it has seen its signal", async (t) => {
+extended("a stopped neighbour only runs again if it has seen its signal", async (t) => {
   const root = `/neighbours-${process.pid}`;
   const dir = project({
     "tasks.js": `
@@ -91,7 +92,7 @@ test("a stopped neighbour only runs again if it has seen its signal", async (t) 
   assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), ["again", "finished"]);
 });
 
-test("a child does not inherit the IPC channel of a parent such as pm2", async (t) => {
+extended("a child does not inherit the IPC channel of a parent such as pm2", async (t) => {
   const root = `/ipc-${process.pid}`;
   const dir = project({
     "tasks.js": `new (require("pinfold").App)("${root}").task("probe", () =>
@@ -189,7 +190,7 @@ test("the web example shows the progress and the result of a report", async (t) 
   assert.deepEqual(result, { rows: 3, total: 14 });
 });
 
-test("frequent operations do not hide where a handler was", async (t) => {
+extended("frequent operations do not hide where a handler was", async (t) => {
   const root = `/busy-stacks-${process.pid}`;
   const dir = project({
     "tasks.js": `
@@ -244,7 +245,7 @@ test("a time limit records where the handler was", async (t) => {
   }
 });
 
-test("the trace of a failed disposal shows both errors", async (t) => {
+extended("the trace of a failed disposal shows both errors", async (t) => {
   const root = `/disposal-${process.pid}`;
   // Node 20 has no `await using`, so the task throws what TypeScript compiles it to.
   const dir = project({
@@ -262,7 +263,7 @@ test("the trace of a failed disposal shows both errors", async (t) => {
   await assert.rejects(job.result(), { trace: /Error: no rows\n.*Error: cannot close\n/s });
 });
 
-test("--dev warns of hosts that the application loads itself", async (t) => {
+extended("--dev warns of hosts that the application loads itself", async (t) => {
   const dir = project({
     "tasks.js": `
       const { App } = require("pinfold");

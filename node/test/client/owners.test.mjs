@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { EventEmitter, on } from "node:events";
 import { test } from "node:test";
 import { Partitioner, putData, watchOwners } from "../../index.mjs";
+import { extended } from "../extended.mjs";
 import { connect, failing, room } from "../fixtures.mjs";
 
 const items = ["x", "y", "z"];
@@ -53,7 +54,7 @@ test("putData creates or replaces a znode, in the order of its calls", async (t)
   assert.deepEqual([`${data}`, stat.version], ["three", 2]);
 });
 
-test("a putData that is aborted while it waits for its turn is never sent", async (t) => {
+extended("a putData that is aborted while it waits for its turn is never sent", async (t) => {
   const client = await connect(t);
   const path = `${await room(client)}/a/b/c`;
   const controller = new AbortController();

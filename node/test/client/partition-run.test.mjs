@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Client, Partitioner, Server } from "../../index.mjs";
+import { extended } from "../extended.mjs";
 import { connect, room } from "../fixtures.mjs";
 
 const ITEMS = ["0", "1", "2", "3", "4", "5"];
@@ -148,7 +149,7 @@ test("a removed member ends its run", async (t) => {
   assert.deepEqual([consumer.holds.size, consumer.lastWrites], [0, []]);
 });
 
-test("an outage does not end a run of many items", async (t) => {
+extended("an outage does not end a run of many items", async (t) => {
   const server = await Server.start();
   const options = { inFlightLimit: 256, sessionTimeoutMs: 40_000 };
   const client = await Client.connect(server.address, options);

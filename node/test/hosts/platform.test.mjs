@@ -6,6 +6,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
+import { extended } from "../extended.mjs";
 
 const GLIBC = "7f00-7f01 r-xp 0 fe:00 1 /usr/lib/x86_64-linux-gnu/libc.so.6\n";
 const OLD_GLIBC = "7f00-7f01 r-xp 0 fe:00 1 /usr/lib64/libc-2.17.so\n";
@@ -70,7 +71,7 @@ const PLATFORM_PACKAGES = Object.fromEntries(
   SYSTEMS.map(([name]) => [`node_modules/@pinfold/${name}/index.js`, `module.exports = "${name}"`]),
 );
 
-test("each system loads its own package when all packages are installed", (t) => {
+extended("each system loads its own package when all packages are installed", (t) => {
   for (const [name, system] of SYSTEMS) {
     assert.equal(load(t, system, { ...PUBLISHED, ...PLATFORM_PACKAGES }), name);
   }

@@ -85,6 +85,7 @@ def test_metrics_count_waiting_from_the_due_time() -> None:
         assert queue.metrics().waited_max_ms < hour_ms
 
 
+@pytest.mark.extended
 def test_restart_of_the_development_server_does_not_stall_a_caller(
     tmp_path: Path, reserve_port: Callable[[], int]
 ) -> None:

@@ -59,6 +59,7 @@ def test_keywords_survive_a_new_order_of_parameters(versions: Versions) -> None:
 
 
 @pytest.mark.parametrize(("before", "after"), [(OldModel, NewModel), (OldRecord, NewRecord)])
+@pytest.mark.extended_except("OldModel-NewModel")
 def test_old_worker_leaves_a_new_field_to_a_new_worker(
     versions: Versions, before: Any, after: Any
 ) -> None:

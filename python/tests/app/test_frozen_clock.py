@@ -58,5 +58,6 @@ with pinfold.testing.eager(app):
 
 
 @pytest.mark.parametrize("frozen", ["import", "annotations", "import annotations"])
+@pytest.mark.extended_except("import annotations")
 def test_dates_arrive_during_and_after_a_frozen_test(frozen: str) -> None:
     subprocess.run([sys.executable, "-c", PROGRAM, *frozen.split()], check=True, timeout=60)

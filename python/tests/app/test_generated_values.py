@@ -134,6 +134,7 @@ def check_result(signature: Signature, shape: Shape, value: Any) -> bool:
         (generate_model, check_argument),
     ],
 )
+@pytest.mark.extended
 def test_value_arrives_or_is_refused(
     generate: Callable[[Random], Shape], check: Callable[[Signature, Shape, Any], bool]
 ) -> None:

@@ -33,6 +33,7 @@ def test_inputs_are_checked_in_fewer_round_trips_than_there_are_inputs(submit: S
 
 
 @pytest.mark.parametrize("limit", [8, 64, None])
+@pytest.mark.extended_except("blocking-8", "asyncio-64")
 def test_first_foreign_input_is_reported(hosts: str, submit: Submit, limit: Any) -> None:
     with closing(pinfold.App("/shop", hosts, in_flight_limit=limit)) as app:
         part, total = app.remote("part"), app.remote("total", submit_timeout=30)

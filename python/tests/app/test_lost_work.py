@@ -65,11 +65,13 @@ def reports_left_work(name: str, is_lost: bool = True) -> bool:
 
 
 @pytest.mark.parametrize("name", LEAVE_WORK)
+@pytest.mark.extended_except("future_result", "shell_run")
 def test_lost_job_reports_the_work_that_it_leaves(name: str) -> None:
     assert reports_left_work(name)
 
 
 @pytest.mark.parametrize("name", LEAVE_NOTHING)
+@pytest.mark.extended_except("sleep")
 def test_lost_job_that_leaves_nothing_keeps_the_clean_up(name: str) -> None:
     assert not reports_left_work(name)
 

@@ -65,6 +65,7 @@ def compare(annotation: Any, value: Any) -> bool:
     return isinstance(payload, bytes)
 
 
+@pytest.mark.extended
 def test_generated_model_has_the_same_text_value_and_error() -> None:
     accepted = 0
     for seed in SEEDS:
@@ -133,6 +134,7 @@ def test_key_with_a_lone_surrogate_is_refused() -> None:
     assert not compare(Event, Event(details={"a": {"\ud800": 1}}))
 
 
+@pytest.mark.extended
 def test_model_that_contains_itself_is_refused() -> None:
     comment = Comment()
     comment.replies += [comment, comment]

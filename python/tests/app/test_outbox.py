@@ -119,6 +119,7 @@ def test_time_in_the_table_counts_towards_the_start_deadline(shop: Shop, cut_off
         until(lambda: shop.ran == ["in time", "late"])
 
 
+@pytest.mark.extended
 def test_receipts_make_room_when_another_app_fills_the_server(tmp_path: Path) -> None:
     with (
         pinfold.Server(properties={"pinfold.dataBytes": str(1 << 20)}) as server,

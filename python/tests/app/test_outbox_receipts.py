@@ -91,6 +91,7 @@ def shop(tmp_path: Path) -> Iterator[Shop]:
         yield shop
 
 
+@pytest.mark.extended
 def test_receipts_give_way_each_time_that_a_quota_is_full(
     shop: Shop, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -120,6 +121,7 @@ def test_shortage_spares_the_newest_receipts_and_is_then_forgotten(shop: Shop) -
 @pytest.mark.parametrize(
     ("quota", "size"), [("byteHardLimit=-1", DATA_BYTES), ("byteHardLimit=20000", 20_000)]
 )
+@pytest.mark.extended
 def test_row_that_can_never_fit_removes_no_receipt(shop: Shop, quota: str, size: int) -> None:
     shop.set_quota(quota)
     before = shop.receipts()
@@ -129,6 +131,7 @@ def test_row_that_can_never_fit_removes_no_receipt(shop: Shop, quota: str, size:
     assert shop.receipts() >= before + 2
 
 
+@pytest.mark.extended
 def test_receipts_give_way_to_a_large_row_that_fits_without_them(shop: Shop) -> None:
     shop.run(["small"] * 200)
     shop.run(["x" * (DATA_BYTES - 80_000)])

@@ -150,6 +150,7 @@ def test_value_that_plain_data_would_change_is_rebuilt(
     suppress_health_check=list(HealthCheck),
 )
 @given(annotated, annotated, st.data())
+@pytest.mark.extended
 def test_output_keeps_its_value_in_a_wider_union(own: Any, other: Any, data: st.DataObject) -> None:
     value = data.draw(own[1])
     assert pass_on(own[0], value, own[0] | other[0]) == value
@@ -168,11 +169,13 @@ def test_indentation_is_not_mistaken_for_a_label() -> None:
     }
 
 
+@pytest.mark.extended
 def test_labels_never_make_a_result_too_large() -> None:
     signature, value = signature_for(list[Paid]), [Paid(1)] * 80_000
     assert signature.decode_result(signature.encode_result(value)) == value
 
 
+@pytest.mark.extended
 def test_result_without_its_labels_never_arrives_as_another_class() -> None:
     value = [Refunded(10**88)] * 9_900  # Each takes 100 bytes without its label.
     assert pass_on(list[Refunded], value, list[Refunded] | None) == value

@@ -346,6 +346,7 @@ def test_other_value_in_an_untyped_field_of_a_result_causes_a_warning(value: Any
     assert signature.decode_result(stored).model_dump() == json.loads(stored)
 
 
+@pytest.mark.extended
 def test_model_in_a_result_is_not_rebuilt_without_the_labels_that_it_needs() -> None:
     signature = signature_for(Event)
     stored = signature.encode_result(Event(details={"a": [Decimal(1), date.min] * 15_000}))

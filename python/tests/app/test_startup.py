@@ -39,6 +39,7 @@ if __name__ == "__main__":
 @pytest.mark.parametrize(
     ("definition", "sleep"), [("def", "time.sleep"), ("async def", "await asyncio.sleep")]
 )
+@pytest.mark.extended_except("def-time.sleep-False", "async def-await asyncio.sleep-True")
 def test_earlier_lifespans_are_cleaned_up(
     tmp_path: Path, is_child: bool, definition: str, sleep: str
 ) -> None:
@@ -62,6 +63,7 @@ def test_earlier_lifespans_are_cleaned_up(
             process.kill()
 
 
+@pytest.mark.extended
 def test_supervisor_lets_a_starting_child_clean_up(tmp_path: Path) -> None:
     (tmp_path / "tasks.py").write_text(APPLICATION.format(definition="def", sleep="time.sleep"))
     with pinfold.Server() as server:

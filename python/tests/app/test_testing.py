@@ -350,6 +350,7 @@ def test_divide(divide, by):
 """
 
 
+@pytest.mark.extended
 def test_strict_fixture_fails_the_test_of_an_app_that_a_fixture_creates(tmp_path: Path) -> None:
     (tmp_path / "test_project.py").write_text(PROJECT)
     # Register the plugin as an installed package does.

@@ -38,6 +38,7 @@ SCRIPT = """
 
 
 @pytest.mark.parametrize("step", ["call", "enter"])
+@pytest.mark.extended_except("call")
 def test_daemon_threads_that_survive_errors_do_not_abort_the_exit(hosts: str, step: str) -> None:
     for _ in range(3):
         ended = run(SCRIPT.replace("STEP", step), hosts)

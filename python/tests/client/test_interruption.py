@@ -97,6 +97,7 @@ def wait_until_nothing_is_held(client: pinfold.Client) -> None:
 
 
 @pytest.mark.parametrize("name", PROGRAMS)
+@pytest.mark.extended_except("lock")
 def test_an_exception_at_any_step_leaves_nothing_held(hosts: str, name: str) -> None:
     # Keep the tracebacks, as a notebook does, so that no finalizer can release anything.
     interruptions: list[Interruption] = []
@@ -112,6 +113,7 @@ def test_an_exception_at_any_step_leaves_nothing_held(hosts: str, name: str) -> 
     assert len(interruptions) > 20
 
 
+@pytest.mark.extended
 def test_an_interrupted_scope_can_be_entered_again(hosts: str) -> None:
     with pinfold.Client(hosts) as client:
         scope = pinfold.Lock(client, "/it").hold(timeout=30)
@@ -124,6 +126,7 @@ def test_an_interrupted_scope_can_be_entered_again(hosts: str) -> None:
 
 @pytest.mark.parametrize("is_holding", [False, True])
 @pytest.mark.parametrize("action", ["raise", "close"])
+@pytest.mark.extended
 def test_a_handler_can_raise_or_close_at_any_step(
     hosts: str, caplog: pytest.LogCaptureFixture, action: str, is_holding: bool
 ) -> None:
@@ -197,6 +200,7 @@ async def test_a_cancellation_at_any_wait_leaves_nothing_held(
     assert "never retrieved" not in caplog.text
 
 
+@pytest.mark.extended
 def test_a_signal_that_arrives_with_the_result_returns_a_taken_item(hosts: str) -> None:
     script = """
         import _thread, signal, sys, threading, pinfold
@@ -215,6 +219,7 @@ def test_a_signal_that_arrives_with_the_result_returns_a_taken_item(hosts: str) 
 
 
 @pytest.mark.parametrize("ending", ["raise SystemExit", "with clients[0]: raise SystemExit"])
+@pytest.mark.extended_except("raise SystemExit")
 def test_a_blocked_callback_neither_hangs_the_exit_nor_keeps_a_lock(
     hosts: str, ending: str
 ) -> None:
@@ -237,6 +242,7 @@ def test_a_blocked_callback_neither_hangs_the_exit_nor_keeps_a_lock(
         assert pinfold.Semaphore(rival, "/it", 2).participants() == []
 
 
+@pytest.mark.extended
 def test_waiting_for_an_event_raises_in_a_forked_child(hosts: str) -> None:
     script = """
         import os, signal, sys, warnings, pinfold

@@ -298,6 +298,7 @@ def test_a_signal_is_not_forwarded_to_an_event_loop(rival: pinfold.Client) -> No
     assert calls == []
 
 
+@pytest.mark.extended
 def test_a_fork_runs_no_finalizer_of_the_application(hosts: str) -> None:
     script = """
     import os, signal, sys, pinfold

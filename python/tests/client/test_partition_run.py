@@ -296,6 +296,7 @@ def test_signal_stops_the_run_and_a_later_one_interrupts_it(hosts: str, is_stuck
         assert process.wait(60) == (-signal.SIGINT if is_stuck else 0)
 
 
+@pytest.mark.extended
 async def test_outage_does_not_end_a_run_of_many_items(pinfold_server: pinfold.Server) -> None:
     items = [str(number) for number in range(200)]
     working: set[str] = set()

@@ -160,6 +160,7 @@ def test_a_forked_child_warns_once_of_its_open_watches(hosts: str) -> None:
     assert run_script(script, hosts).stderr.count("does not run in this forked process") == 1
 
 
+@pytest.mark.extended
 def test_the_fork_warning_calls_no_log_handler_and_is_not_repeated(hosts: str) -> None:
     script = """
     import logging, os, sys, pinfold
@@ -313,6 +314,7 @@ def test_an_interrupted_wait_loses_no_change(hosts: str) -> None:
         signal.signal(signal.SIGUSR1, previous)
 
 
+@pytest.mark.extended
 def test_a_wait_with_a_tiny_timeout_returns() -> None:
     for timeout in (0, 1e-6) * 10_000:
         assert Stream().next(timeout) is None

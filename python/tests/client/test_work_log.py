@@ -40,6 +40,7 @@ async def test_error_of_an_item_is_logged(
         await until(lambda: has_line(caplog, "ValueError: record 17", 'item="broken"'))
 
 
+@pytest.mark.extended
 async def test_work_that_ignores_a_stop_is_named(
     hosts: str, caplog: pytest.LogCaptureFixture
 ) -> None:

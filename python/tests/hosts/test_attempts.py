@@ -202,6 +202,7 @@ async def test_task_behind_a_blocking_handler_does_not_miss_its_deadline(
     assert await both_complete() or await both_complete() or await both_complete()
 
 
+@pytest.mark.extended
 def test_frequent_progress_is_coalesced(hosts: str, queue: pinfold.TaskQueue) -> None:
     def handler(assignment: pinfold.Assignment) -> bytes:
         for row in range(5_000):

@@ -78,6 +78,7 @@ arm(); await w.run()""",
 
 
 @pytest.mark.parametrize("wait", WAITS)
+@pytest.mark.extended_except("work", "asyncio_call")
 def test_signal_on_another_thread_ends_the_wait(hosts: str, wait: str) -> None:
     subprocess.run([sys.executable, "-c", PROGRAM, hosts, WAITS[wait]], check=True, timeout=30)
 
@@ -88,6 +89,7 @@ def test_timeout_passes_under_a_frozen_clock(monkeypatch: pytest.MonkeyPatch) ->
         Mailbox().get(0.25)
 
 
+@pytest.mark.extended
 def test_timeout_passes_although_a_signal_handler_outlasts_a_slice() -> None:
     program = f"""
 import signal, time
@@ -99,6 +101,7 @@ Stream().next(0.5)
     subprocess.run([sys.executable, "-c", program], check=True, timeout=30)
 
 
+@pytest.mark.extended
 def test_interrupted_eager_handler_cleans_up(hosts: str) -> None:
     wait = """
 cleaned = []

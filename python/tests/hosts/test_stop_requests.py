@@ -89,6 +89,7 @@ def place_after_exit(server: pinfold.Server, worker: subprocess.Popen[str]) -> s
 
 
 @pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.extended_except("app")
 def test_copy_of_a_signal_is_ignored_even_if_python_sees_it_late(
     server: pinfold.Server, kind: str
 ) -> None:
@@ -105,6 +106,7 @@ time.sleep(0.5)
 
 
 @pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.extended_except("sync")
 def test_copy_of_a_signal_does_not_kill_a_worker_that_stops_quickly(
     server: pinfold.Server, kind: str
 ) -> None:
@@ -119,6 +121,7 @@ os.kill(os.getpid(), signal.SIGTERM)
 
 @pytest.mark.parametrize("kind", KINDS)
 @pytest.mark.parametrize("repeats_signal", [False, True])
+@pytest.mark.extended_except("True-app")
 def test_job_returns_over_a_slow_link(
     server: pinfold.Server, kind: str, repeats_signal: bool
 ) -> None:
@@ -131,6 +134,7 @@ def test_job_returns_over_a_slow_link(
 
 
 @pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.extended_except("asyncio")
 def test_unconfirmed_return_is_logged_once(server: pinfold.Server, kind: str) -> None:
     with busy_worker(server, kind, 0.1) as worker:
         server.cut_link()
@@ -140,6 +144,7 @@ def test_unconfirmed_return_is_logged_once(server: pinfold.Server, kind: str) ->
 
 
 @pytest.mark.parametrize("kind", ["sync", "asyncio"])
+@pytest.mark.extended_except("sync")
 def test_repeated_signals_end_the_wait_for_a_dead_link(server: pinfold.Server, kind: str) -> None:
     with busy_worker(server, kind, 1000) as worker:
         server.cut_link()
@@ -148,6 +153,7 @@ def test_repeated_signals_end_the_wait_for_a_dead_link(server: pinfold.Server, k
         assert time.monotonic() - start < 20, "the worker has waited for its session of 40 s"
 
 
+@pytest.mark.extended
 def test_worker_still_stops_if_its_first_interrupt_is_swallowed(server: pinfold.Server) -> None:
     # This simulates gevent, where the KeyboardInterrupt can be raised in a job's greenlet.
     work = """

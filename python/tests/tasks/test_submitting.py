@@ -93,6 +93,7 @@ def test_dead_letter_is_logged_as_a_warning(hosts: str, monkeypatch: pytest.Monk
     assert task in record.getMessage()
 
 
+@pytest.mark.extended_except("sync")
 async def test_claim_without_waiting_finds_a_task_among_many_workers(
     flavour: Flavour, hosts: str
 ) -> None:

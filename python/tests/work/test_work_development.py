@@ -13,6 +13,7 @@ from contextlib import closing
 from http.client import HTTPConnection
 from pathlib import Path
 
+import pytest
 from supervised import PATIENCE, submitter, supervise
 
 APP = "import pinfold\napp = pinfold.App('/hazards')\n"
@@ -44,6 +45,7 @@ def test_each_dev_server_has_a_console_with_its_own_password(tmp_path: Path) -> 
         assert first.stop() == second.stop() == 0
 
 
+@pytest.mark.extended
 def test_dev_warns_of_hosts_that_the_application_loads_itself(tmp_path: Path, hosts: str) -> None:
     dotenv = f"import os\nos.environ['PINFOLD_HOSTS'] = {hosts!r}\n"
     for prefix, expected in [(dotenv, [hosts]), ("", [])]:

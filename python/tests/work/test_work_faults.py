@@ -42,6 +42,9 @@ SHARED_MEMORY_FAULTS = [("exhaust_shared_memory", "of 150 MiB")] if sys.platform
         *SHARED_MEMORY_FAULTS,
     ],
 )
+@pytest.mark.extended_except(
+    "segfault-killed by SIGSEGV", "exhaust_memory_in_subprocess---memory-limit of 150 MiB"
+)
 def test_fault_costs_one_attempt_and_names_its_cause(pool: Pool, name: str, reason: str) -> None:
     supervisor, app = pool
     faulty = app.remote(name, max_attempts=1).submit()
@@ -94,6 +97,7 @@ def test_crash_in_a_shared_process_costs_only_the_culprit(pool: Pool) -> None:
     assert supervisor.find(rf"started {culprit.id} attempt=(\d)") == ["1", "1", "2"]
 
 
+@pytest.mark.extended
 def test_kill_after_a_cancellation_returns_the_neighbours(hosts: str, tmp_path: Path) -> None:
     options = ["-p1", "-c2", "--cancel-grace=100ms"]
     with supervise(tmp_path, hosts, *options) as supervisor, submitter(hosts) as app:
@@ -108,6 +112,7 @@ def test_kill_after_a_cancellation_returns_the_neighbours(hosts: str, tmp_path: 
         assert neighbour.result(PATIENCE) == 1
 
 
+@pytest.mark.extended
 def test_healthy_tasks_complete_once_through_faults_and_a_deployment(
     hosts: str, tmp_path: Path
 ) -> None:

@@ -30,6 +30,7 @@ def test_dev_server_needs_no_setup_and_reports_a_busy_port(tmp_path: Path) -> No
         assert supervisor.stop() == 0
 
 
+@pytest.mark.extended
 def test_dev_server_rejects_an_application_with_tls(tmp_path: Path) -> None:
     source = "import pinfold\napp = pinfold.App('/a', tls_server_name='a')\napp.task(len)\n"
     (tmp_path / "tasks.py").write_text(source)
@@ -108,6 +109,7 @@ def test_outages_stop_neither_the_pool_nor_its_time_limits(tmp_path: Path) -> No
     ],
     ids=["import", "duplicate", "empty", "death", "hang"],
 )
+@pytest.mark.extended_except("import", "empty")
 def test_application_that_cannot_load_gives_one_message(
     hosts: str, tmp_path: Path, source: str, message: str
 ) -> None:
@@ -146,6 +148,7 @@ def test_python_m_pinfold_uses_its_own_interpreter(hosts: str, tmp_path: Path) -
     assert f"RuntimeError: {sys.executable}\n" in done.stderr
 
 
+@pytest.mark.extended
 def test_module_that_breaks_or_changes_costs_no_attempts(hosts: str, tmp_path: Path) -> None:
     options = ["-p1", "--max-tasks-per-child=1"]
     with supervise(tmp_path, hosts, *options) as supervisor, submitter(hosts) as app:

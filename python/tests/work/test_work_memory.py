@@ -64,6 +64,7 @@ def in_process(directory, _hosts):
 
 @pytest.mark.parametrize("middleware", [[], ["def_middleware", "async_middleware"]], ids=len)
 @pytest.mark.parametrize("worker", [supervised, in_process])
+@pytest.mark.extended_except("supervised-2")
 def test_timed_out_handler_frees_its_variables(tmp_path, hosts, monkeypatch, worker, middleware):
     monkeypatch.setenv("PINFOLD_HOSTS", hosts)
     hooks = "".join(f"app.middleware({name})\n" for name in middleware)

@@ -8,6 +8,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
+import pytest
 from relay import relay
 from supervised import PATIENCE, Supervisor, submitter, supervise
 
@@ -73,6 +74,7 @@ def hold(supervisor: Supervisor) -> Path:
     return file
 
 
+@pytest.mark.extended
 def test_jobs_survive_a_deployment_an_outage_and_a_partition(tmp_path: Path) -> None:
     """PINFOLD_WORK_TASKS sets the number of jobs, and selects the default session timeout."""
     count = int(os.environ.get("PINFOLD_WORK_TASKS", "60")) // 5

@@ -27,6 +27,7 @@ def note(value):
 
 
 @pytest.mark.parametrize("prelude", ["", "from gevent import monkey; monkey.patch_all()"])
+@pytest.mark.extended_except("")
 def test_busy_child_relays_every_database(tmp_path: Path, hosts: str, prelude: str) -> None:
     (tmp_path / "tasks.py").write_text(prelude + SOURCE)
     with supervise(tmp_path, hosts, "--processes", "1") as supervisor, submitter(hosts) as app:

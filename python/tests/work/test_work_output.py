@@ -66,6 +66,7 @@ def work(directory: Path, hosts: str, output: int, unbuffered: str = "") -> Iter
 
 
 @pytest.mark.parametrize("unbuffered", ["", "1"])
+@pytest.mark.extended
 def test_named_pipe_is_discarded_after_a_failed_write(
     hosts: str, tmp_path: Path, unbuffered: str
 ) -> None:
@@ -81,6 +82,7 @@ def test_named_pipe_is_discarded_after_a_failed_write(
 
 
 @pytest.mark.parametrize("is_terminal", [False, True])
+@pytest.mark.extended_except("False")
 def test_pipe_or_terminal_is_discarded_when_it_closes(
     hosts: str, tmp_path: Path, is_terminal: bool
 ) -> None:
@@ -92,11 +94,13 @@ def test_pipe_or_terminal_is_discarded_when_it_closes(
             app.remote(name, max_attempts=1).submit().result(PATIENCE)
 
 
+@pytest.mark.extended
 def test_full_disk_still_fails_the_job(hosts: str, tmp_path: Path) -> None:
     with work(tmp_path, hosts, os.open("/dev/full", os.O_WRONLY)), submitter(hosts) as app:
         assert "No space left" in failure(app.remote("say", max_attempts=1).submit())
 
 
+@pytest.mark.extended
 def test_interrupted_write_repeats_no_line(hosts: str, tmp_path: Path) -> None:
     output = tmp_path / "output"
     with work(tmp_path, hosts, os.open(output, os.O_WRONLY | os.O_CREAT)), submitter(hosts) as app:

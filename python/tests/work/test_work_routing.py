@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
 from supervised import PATIENCE, failure, submitter, supervise
 
 APP = """
@@ -37,6 +38,7 @@ def test_workers_run_only_their_tasks(hosts: str, tmp_path: Path) -> None:
         assert not fast.find(r"tasks=.*report|report\S* t-\d+ .*attempt=")
 
 
+@pytest.mark.extended
 def test_selection_without_a_match_is_an_error(hosts: str, tmp_path: Path) -> None:
     (tmp_path / "tasks.py").write_text(APP)
     for option, problem in [

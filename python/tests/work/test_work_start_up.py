@@ -32,6 +32,7 @@ def hook(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("name", HOOKS)
+@pytest.mark.extended_except("thread")
 def test_worker_starts_and_stops_despite_the_hook(hosts, tmp_path, hook, name):
     hook.write_text(HOOKS[name])
     with supervise(tmp_path, hosts, "-p1", "--grace=1h") as supervisor, submitter(hosts) as app:
@@ -39,6 +40,7 @@ def test_worker_starts_and_stops_despite_the_hook(hosts, tmp_path, hook, name):
         assert supervisor.stop() == 0
 
 
+@pytest.mark.extended
 def test_exit_handler_of_the_hook_runs_in_each_interpreter(hosts, tmp_path, hook):
     hook.write_text(
         "import atexit, os\n"

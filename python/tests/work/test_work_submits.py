@@ -12,6 +12,7 @@ from collections import defaultdict
 from contextlib import ExitStack
 from pathlib import Path
 
+import pytest
 from relay import relay
 from supervised import supervise
 
@@ -50,6 +51,7 @@ if __name__ == "__main__":
 """
 
 
+@pytest.mark.extended
 def test_each_submit_has_one_job_while_connections_are_cut(tmp_path: Path) -> None:
     count = int(os.environ.get("PINFOLD_SUBMITS", "400")) // len(ROUND_TRIPS)
     (tmp_path / "tasks.py").write_text(SOURCE)

@@ -15,6 +15,7 @@ pub(crate) use programs::{FLAGS, package_flags, sources_for_macos};
 
 use crate::build::target::{OperatingSystem, Target};
 use crate::build::workspace;
+use crate::test::level::{Level, Levels};
 use crate::test::parallel;
 use crate::{files, step};
 
@@ -25,6 +26,10 @@ pub(crate) const ABI_VERSION: &str = "0";
 /// The options of `strip` and `objcopy` that remove debug information, local symbols and LLVM
 /// bitcode from an ELF library. A C linker does not need these parts.
 pub(crate) const STRIP_OPTIONS: &[&str] = &["--strip-unneeded", "-R", ".llvmbc", "-R", ".llvmcmd"];
+
+/// The C tests of the extended level. They compile the C++ wrapper, or link the unoptimised static
+/// library of 300 MB, which takes several seconds each time.
+const EXTENDED_TESTS: &[&str] = &["headers-hpp", "cmake-wrapper", "01-hello/hello.c (static)"];
 
 /// Build the C library and install it under a prefix
 #[derive(clap::Args)]
@@ -50,6 +55,8 @@ pub(crate) struct Args {
     /// Run only the tests that are written in this language
     #[arg(long, value_parser = ["c", "cpp"], requires = "test")]
     language: Option<String>,
+    #[command(flatten)]
+    levels: Levels,
     /// Run the long tests for cancelled calls and for leaks of memory, threads and descriptors
     #[arg(long, conflicts_with = "test")]
     soak: bool,
@@ -85,7 +92,9 @@ pub(crate) fn run(args: Args) -> Result<()> {
     }
     let is_selected = |name: &str| {
         let language = if name.ends_with(".cpp") { "cpp" } else { "c" };
-        name.contains(args.only.as_deref().unwrap_or_default())
+        let level = if EXTENDED_TESTS.contains(&name) { Level::Extended } else { Level::Basic };
+        args.levels.include(level)
+            && name.contains(args.only.as_deref().unwrap_or_default())
             && args.language.as_ref().is_none_or(|wanted| wanted == language)
     };
     if args.test { test(&prefix, is_selected) } else { Ok(()) }
@@ -98,9 +107,11 @@ type Check = Box<dyn Fn(&Path) -> Result<()> + Send>;
 fn test(prefix: &Path, is_selected: impl Fn(&str) -> bool) -> Result<()> {
     let mut checks: Vec<(String, Check)> = vec![
         ("symbols".to_owned(), Box::new(checks::symbols)),
-        ("headers".to_owned(), Box::new(checks::headers)),
+        ("headers".to_owned(), Box::new(|prefix| checks::header(prefix, "pinfold.h"))),
+        ("headers-hpp".to_owned(), Box::new(|prefix| checks::header(prefix, "pinfold.hpp"))),
         ("members.cpp".to_owned(), Box::new(checks::members)),
         ("cmake".to_owned(), Box::new(checks::cmake)),
+        ("cmake-wrapper".to_owned(), Box::new(checks::cmake_wrapper)),
         ("cmake-macos".to_owned(), Box::new(|_| checks::cmake_for_macos())),
     ];
     for program in programs::tests()? {

@@ -15,6 +15,7 @@ use crate::build::target::Target;
 use crate::build::{cache, workspace};
 use crate::files;
 use crate::step::{self, Platform, Steps};
+use crate::test::level::{Level, Levels};
 use crate::test::parallel;
 
 /// The programs that are needed to build the Node package.
@@ -28,8 +29,10 @@ pub(crate) struct Args {
     test: bool,
     /// Run only the test files whose name contains this text or, if there are none, the tests whose
     /// title matches it
-    #[arg(long, value_name = "FILTER", requires = "test")]
+    #[arg(long, value_name = "FILTER", requires = "test", conflicts_with = "level")]
     only: Option<String>,
+    #[command(flatten)]
+    levels: Levels,
     /// Build the native module and the program with optimisations
     #[arg(long)]
     release: bool,
@@ -39,7 +42,8 @@ pub(crate) fn run(args: Args) -> Result<()> {
     if step::skip_without(TOOLS, "the Node package") {
         return Ok(());
     }
-    let mut steps = Steps::new(if args.test { 4 } else { 2 });
+    let checks_types = args.test && args.levels.include(Level::Basic);
+    let mut steps = Steps::new(2 + usize::from(checks_types) + usize::from(args.test));
     build(&mut steps, || {
         if args.release {
             workspace::release_packages(&["pinfold-node", "pinfold"])
@@ -50,12 +54,15 @@ pub(crate) fn run(args: Args) -> Result<()> {
     if !args.test {
         return Ok(());
     }
-    // These programs import the published declarations as an ES module and as a CommonJS module.
-    steps.next("checking the published types");
-    files::symlink(&package(), &package().join("test/types/node_modules/pinfold"))?;
-    step::run(&mut tsc("test/types/tsconfig.json")?)?;
+    if checks_types {
+        // These programs import the published declarations as an ES module and as a CommonJS
+        // module.
+        steps.next("checking the published types");
+        files::symlink(&package(), &package().join("test/types/node_modules/pinfold"))?;
+        step::run(&mut tsc("test/types/tsconfig.json")?)?;
+    }
     steps.next("running node --test");
-    test(args.only.as_deref().unwrap_or_default())
+    test(args.levels, args.only.as_deref().unwrap_or_default())
 }
 
 /// Builds the package in place, so that programs under `examples/` can import `pinfold`.
@@ -154,7 +161,7 @@ fn tsc(project: &str) -> Result<Command> {
 pub(crate) fn test_runner(dir: &Path) -> Command {
     let mut command = Command::new("node");
     command.current_dir(dir).args(["--expose-gc", "--test"]);
-    command.arg(format!("--test-concurrency={}", parallel::per_core(1)));
+    command.arg(format!("--test-concurrency={}", parallel::per_core(2)));
     // No test needs these certificates, and parsing them triples the start-up time of Node.
     command.env_remove("NODE_EXTRA_CA_CERTS");
     command
@@ -170,7 +177,12 @@ fn test_files(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(files)
 }
 
-fn test(filter: &str) -> Result<()> {
+/// Returns `true` if a test file imports the function that declares extended tests.
+fn has_extended_tests(file: &Path) -> bool {
+    fs::read_to_string(file).is_ok_and(|text| text.contains("/extended.mjs\""))
+}
+
+fn test(levels: Levels, filter: &str) -> Result<()> {
     let report = tempfile::NamedTempFile::new()?;
     let mut command = test_runner(&package());
     command.args(["--test-reporter=spec", "--test-reporter-destination=stdout"]);
@@ -184,6 +196,16 @@ fn test(filter: &str) -> Result<()> {
         files.retain(matches);
     } else {
         command.arg(format!("--test-name-pattern={filter}"));
+    }
+    match levels.level {
+        Some(Level::Basic) => {
+            command.env("PINFOLD_SKIP_EXTENDED", "1");
+        }
+        Some(Level::Extended) => {
+            files.retain(|file| has_extended_tests(file));
+            command.arg(r"--test-name-pattern=\[extended\]$");
+        }
+        None => {}
     }
     let result = step::run(command.args(files));
     let report = fs::read_to_string(report.path())?;

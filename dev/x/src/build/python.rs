@@ -11,6 +11,7 @@ use anyhow::Result;
 use crate::build::{cache, workspace};
 use crate::files;
 use crate::step::{self, Platform, Steps};
+use crate::test::level::{Level, Levels};
 use crate::test::parallel;
 
 /// The tools that are needed to install packages from PyPI.
@@ -23,10 +24,12 @@ const OLD_GEVENT: &str = include_str!("../../../../python/tests/requirements-old
 /// pytest, and print the path of its interpreter
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Check the type stubs and run pytest
+    /// Run pytest; the extended level also checks the type stubs and tests an older gevent
     #[arg(long)]
     test: bool,
-    /// Pass these arguments to pytest, and skip the check of the stubs
+    #[command(flatten)]
+    levels: Levels,
+    /// Only run pytest, with these arguments
     #[arg(last = true, requires = "test")]
     pytest: Vec<String>,
 }
@@ -39,23 +42,25 @@ pub(crate) fn run(args: Args) -> Result<()> {
     if step::skip_without(TOOLS, "the Python package") {
         return Ok(());
     }
-    let mut steps = Steps::new(if args.pytest.is_empty() { 4 } else { 2 });
+    let has_further_checks = args.pytest.is_empty() && args.levels.include(Level::Extended);
+    let mut steps = Steps::new(if has_further_checks { 4 } else { 2 });
     steps.next("building the Python package");
     let python = test_interpreter()?;
-    if args.pytest.is_empty() {
+
+    // These checks use one core, so they run while the other parts keep the rest busy.
+    let mut results = Vec::new();
+    if has_further_checks {
         steps.next("checking the stubs against the native module");
-        check_stubs(&python)?;
-        step::count(1, 0);
+        results.push(check_stubs(&python).inspect(|()| step::count(1, 0)));
+        steps.next("running the tests of gevent with an older gevent");
+        results.push(test_with_old_gevent(&python));
     }
+
     steps.next("running pytest");
     // conftest.py leaves out these tests.
     step::omit_unless(Platform::Linux, "the Python tests of resource leaks");
-    test(&python, &args.pytest)?;
-    if args.pytest.is_empty() {
-        steps.next("running the tests of gevent with an older gevent");
-        test_with_old_gevent(&python)?;
-    }
-    Ok(())
+    results.push(test(&python, args.levels, &args.pytest));
+    step::combine(results)
 }
 
 /// Builds the package in the development profile and returns an interpreter that can import it.
@@ -128,14 +133,19 @@ fn check_stubs(python: &Path) -> Result<()> {
 pub(crate) fn pytest(python: &Path, dir: &Path) -> Command {
     let mut command = Command::new(python);
     command.current_dir(dir).args(["-m", "pytest", "--quiet", "--dist=worksteal"]);
-    command.arg(format!("--numprocesses={}", parallel::per_core(3)));
+    command.arg(format!("--numprocesses={}", parallel::per_core(2)));
     // The tests start hundreds of interpreters, which should not each compile the package.
     command.env_remove("PYTHONDONTWRITEBYTECODE");
     command
 }
 
-fn test(python: &Path, arguments: &[String]) -> Result<()> {
+fn test(python: &Path, levels: Levels, arguments: &[String]) -> Result<()> {
     let mut command = pytest(python, &package());
+    match levels.level {
+        Some(Level::Basic) => command.args(["-m", "not extended"]),
+        Some(Level::Extended) => command.args(["-m", "extended"]),
+        None => &mut command,
+    };
     if !arguments.is_empty() {
         // A few tests start sooner in one process, where `-s` and `--pdb` also work.
         command.arg("--numprocesses=0").args(arguments);

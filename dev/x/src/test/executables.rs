@@ -5,7 +5,8 @@ use std::process::{Command, Stdio};
 use anyhow::{Context, Result, ensure};
 use cargo_metadata::Message;
 
-use super::parallel;
+use super::level::{Level, Levels};
+use super::{extended, parallel};
 use crate::step;
 
 /// While one executable waits for its slowest test, another keeps the cores busy.
@@ -17,6 +18,19 @@ struct Executable {
     command: Command,
 }
 
+impl Executable {
+    /// Limits the command to the tests of `level`. Returns `false` if it must not run at all.
+    fn select(&mut self, level: Level) -> bool {
+        let tests = extended::tests_of(&self.name);
+        self.command.arg("--exact");
+        match level {
+            Level::Basic => self.command.args(tests.iter().flat_map(|test| ["--skip", test])),
+            Level::Extended => self.command.args(&tests),
+        };
+        level == Level::Basic || !tests.is_empty()
+    }
+}
+
 /// Sets the number of threads of Rust's test harness, unless the user has chosen one.
 pub(super) fn set_threads(command: &mut Command) -> &mut Command {
     const VARIABLE: &str = "RUST_TEST_THREADS";
@@ -26,12 +40,22 @@ pub(super) fn set_threads(command: &mut Command) -> &mut Command {
     command
 }
 
-/// Runs the tests that the command from `cargo_test` would run, including the documentation tests.
-pub(super) fn run(cargo_test: impl Fn() -> Command) -> Result<()> {
+/// Runs the tests of `levels` that the command from `cargo_test` would run. The documentation tests
+/// are extended, because each run compiles them.
+pub(super) fn run(cargo_test: impl Fn() -> Command, levels: Levels) -> Result<()> {
     let mut executables = build(cargo_test())?;
-    let mut command = cargo_test();
-    command.arg("--doc");
-    executables.push(Executable { name: "documentation".to_owned(), command });
+    if let Some(level) = levels.level {
+        // Other platforms do not compile every test.
+        if cfg!(target_env = "gnu") {
+            check_extended_tests(&executables)?;
+        }
+        executables.retain_mut(|executable| executable.select(level));
+    }
+    if levels.include(Level::Extended) {
+        let mut command = cargo_test();
+        command.arg("--doc");
+        executables.push(Executable { name: "documentation".to_owned(), command });
+    }
 
     let total = executables.len();
     let numbered = executables.into_iter().zip(1..);
@@ -67,6 +91,18 @@ fn build(mut cargo_test: Command) -> Result<Vec<Executable>> {
         executables.push(Executable { name, command });
     }
     Ok(executables)
+}
+
+/// Fails if the list of extended tests has a name that the executables do not have.
+fn check_extended_tests(executables: &[Executable]) -> Result<()> {
+    let mut unknown: Vec<_> = extended::entries().collect();
+    for Executable { name, command } in executables {
+        let listing = step::output(Command::new(command.get_program()).arg("--list"))?;
+        let tests: Vec<_> = listing.lines().filter_map(|it| it.strip_suffix(": test")).collect();
+        unknown.retain(|(executable, test)| executable != name || !tests.contains(test));
+    }
+    ensure!(unknown.is_empty(), "rename or remove {unknown:?} in dev/x/src/test/extended.txt");
+    Ok(())
 }
 
 /// Runs an executable, counts its tests and prints each line of its output after `label`.

@@ -28,6 +28,9 @@ pub(crate) fn run(args: Args) -> Result<()> {
     pytest.env("NODE_MODULES", node::modules()).env("C_PREFIX", c_prefix);
     pytest.env("RUST_LEDGER", workspace::binary("pinfold-ledger")?);
 
+    // Parsing these certificates would triple the start-up time of each Node process.
+    pytest.env_remove("NODE_EXTRA_CA_CERTS");
+
     // The handlers mostly sleep.
     pytest.arg(format!("--numprocesses={}", parallel::per_core(4)));
     python::run_and_count(pytest.args(args.arguments))

@@ -42,6 +42,7 @@ pub(super) const BASIC: &[Stage] = &[
 /// The level that `cargo x test --extended` runs.
 pub(super) const EXTENDED: &[Stage] = &[
     Stage { lanes: &[&[HARNESS_CLIPPY], &[DENY, CHECK, MACOS]], shared: &[] },
+    Stage { lanes: EXTENDED_TEST_LANES, shared: &[] },
     Stage {
         lanes: &[KOTLIN_LANE, CROSS_LANGUAGE_LANE, COMPUTE_LANE, WAITING_LANE],
         shared: SERVER_PARTS,
@@ -59,23 +60,27 @@ const CLIPPY: Part = Part::new("clippy", "Build the product and its tests with c
     .runs("check --no-harnesses clippy");
 const PYTHON: Part = Part::new("python", "Test the Python package")
     .runs("build python --test")
+    .level("--level basic")
     .arguments_after("--");
-const NODE: Part =
-    Part::new("node", "Test the Node package").runs("build node --test").arguments_after("--only");
+const NODE: Part = Part::new("node", "Test the Node package")
+    .runs("build node --test")
+    .level("--level basic")
+    .arguments_after("--only");
 const JOBS: Part =
     Part::new("jobs", "Run the shared job cases in Python and Node").runs("part jobs");
 const HANDOVER: Part = Part::new("handover", "Test jobs that wait for a busy event loop or a lock")
     .runs("part handover")
-    .options("-m quick", "");
+    .options("-m quick --maxprocesses=2", "");
 const RUST: Part = Part::new("rust", "Run the unit and integration tests of the product")
     .runs("part rust")
+    .level("--level basic")
     .arguments_after("--");
 
 /// Both parts compile examples/01-hello/hello.c to the same file.
 const C_LANE: &[Part] = &[
     Part::new("c", "Test the C library, its headers and its installation")
         .runs("build capi --test")
-        .options("--language c", "--language c")
+        .level("--language c --level basic")
         .arguments_after("--only"),
     Part::new("examples", "Run every example in Rust, Python, Node and C")
         .runs("part examples --languages rust,python,node,c"),
@@ -86,6 +91,21 @@ const HARNESS_CLIPPY: Part =
 const DENY: Part =
     Part::new("deny", "Check the licences, sources and macOS libraries of the dependencies")
         .runs("check deny");
+
+/// The tests that the parts of the basic level leave out. They have their own stage, because their
+/// many processes would starve the servers of the fault tests.
+const EXTENDED_TEST_LANES: &[&[Part]] = &[
+    &[Part::new("python-extended", "Run the extended tests of Python, and check the type stubs")
+        .runs("build python --test --level extended")],
+    &[Part::new("rust-extended", "Run the extended tests of Rust, and the documentation tests")
+        .runs("part rust --level extended")],
+    &[Part::new("node-extended", "Run the extended tests of Node")
+        .runs("build node --test --level extended")],
+    &[Part::new("c-extended", "Test the static C library, and the C++ header and CMake targets")
+        .runs("build capi --test --language c --level extended")],
+    &[Part::new("handover-extended", "Run further cells of the hand-over table")
+        .runs("part handover -m extended --maxprocesses=4")],
+];
 
 /// The parts that use the Kotlin package, which is built in place, and those that use namespaces.
 const KOTLIN_LANE: &[Part] = &[
@@ -125,8 +145,6 @@ const CROSS_LANGUAGE_LANE: &[Part] = &[
     Part::new("demo", "Run masters and workers in four languages and kill some of them")
         .runs("demo")
         .options("--tasks 600", "--tasks 600"),
-    Part::new("repairs", "Retry failed workflows from the App, the shell and the console at once")
-        .runs("build python --test -- -m extended"),
     Part::new("outages", "Use every recipe in every language while the server goes down")
         .runs("chaos outages")
         .options("--rounds 6", ""),
@@ -287,6 +305,12 @@ impl Part {
 
     const fn options(self, short: &'static str, long: &'static str) -> Part {
         Part { short, long, ..self }
+    }
+
+    /// Sets the options that select the part's tests, with and without `--all`. The user's filter
+    /// replaces them, so it also finds the tests of the other level.
+    const fn level(self, options: &'static str) -> Part {
+        self.options(options, options)
     }
 
     const fn arguments_after(self, separator: &'static str) -> Part {

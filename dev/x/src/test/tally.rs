@@ -5,6 +5,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 
 use super::executables;
+use super::level::Levels;
 use crate::build::workspace;
 use crate::step::{self, Platform};
 
@@ -12,8 +13,10 @@ use crate::step::{self, Platform};
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Run those of the test harnesses instead, including the fuzz targets' seed inputs
-    #[arg(long)]
+    #[arg(long, conflicts_with = "level")]
     harnesses: bool,
+    #[command(flatten)]
+    levels: Levels,
     #[command(flatten)]
     filter: Filter,
 }
@@ -35,7 +38,7 @@ pub(crate) fn run_workspace(args: Args) -> Result<()> {
     step::omit_unless(Platform::Linux, "the Rust tests of /proc, daemons and deleted files");
     step::omit_unless(Platform::Glibc, "the Rust tests of terminals");
     if arguments.is_empty() {
-        executables::run(product_tests)
+        executables::run(product_tests, args.levels)
     } else {
         run_and_count(executables::set_threads(product_tests().args(arguments)))
     }

@@ -13,6 +13,15 @@ use crate::step;
 
 const CMAKE_TOOLS: &[&str] = &["cmake", "make", "c++"];
 
+/// The compilers and standards that each header supports.
+const STANDARDS: [(&str, &str, &str); 5] = [
+    ("cc", "-std=c99", "pinfold.h"),
+    ("cc", "-std=c11", "pinfold.h"),
+    ("c++", "-std=c++11", "pinfold.h"),
+    ("c++", "-std=c++17", "pinfold.hpp"),
+    ("c++", "-std=c++20", "pinfold.hpp"),
+];
+
 /// The example that the CMake project builds.
 const HELLO: &str = "examples/01-hello";
 
@@ -26,16 +35,11 @@ pub(super) fn symbols(prefix: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Checks that each header compiles on its own, without warnings, in every supported standard.
-pub(super) fn headers(prefix: &Path) -> Result<()> {
+/// Checks that a header compiles on its own, without warnings, in every supported standard.
+pub(super) fn header(prefix: &Path, header: &str) -> Result<()> {
     let dir = tempfile::tempdir()?;
-    for (compiler, standard, header) in [
-        ("cc", "-std=c99", "pinfold.h"),
-        ("cc", "-std=c11", "pinfold.h"),
-        ("c++", "-std=c++11", "pinfold.h"),
-        ("c++", "-std=c++17", "pinfold.hpp"),
-        ("c++", "-std=c++20", "pinfold.hpp"),
-    ] {
+    let standards = STANDARDS.into_iter().filter(|(.., name)| *name == header);
+    for (compiler, standard, _) in standards {
         if step::skip_without(&[compiler], format!("{header} with {standard}")) {
             continue;
         }
@@ -103,8 +107,8 @@ fn instantiations(line: &str) -> Vec<String> {
     }
 }
 
-/// Builds a CMake project that uses the package, and runs a program for each library target. Then
-/// installs one of them together with the shared library, and runs that copy.
+/// Builds and runs the C program of a CMake project that uses the package. Then installs it
+/// together with the shared library, and runs that copy.
 pub(super) fn cmake(prefix: &Path) -> Result<()> {
     if step::skip_without(CMAKE_TOOLS, "the CMake package") {
         return Ok(());
@@ -112,14 +116,20 @@ pub(super) fn cmake(prefix: &Path) -> Result<()> {
     let dir = tempfile::tempdir()?;
     let (build, bundle) = (dir.path().join("build"), dir.path().join("bundle"));
     configure(prefix, &build)?;
-    step::output(Command::new("cmake").arg("--build").arg(&build))?;
-    step::output(&mut install(&build, &bundle))?;
+    build_and_run(&build, "shared")?;
 
-    let expected = workspace::root().join(HELLO).join("expected.txt");
-    for program in ["build/shared", "build/archive", "build/wrapper", "bundle/bin/shared"] {
-        step::expect_output(&mut Command::new(dir.path().join(program)), &expected)?;
+    step::output(&mut install(&build, &bundle))?;
+    run_hello(&bundle.join("bin/shared"))
+}
+
+/// Builds and runs the C++ programs of the CMake project, with the static and the shared library.
+pub(super) fn cmake_wrapper(prefix: &Path) -> Result<()> {
+    if step::skip_without(CMAKE_TOOLS, "the C++ targets of the CMake package") {
+        return Ok(());
     }
-    Ok(())
+    let build = tempfile::tempdir()?;
+    configure(prefix, build.path())?;
+    ["archive", "wrapper"].into_iter().try_for_each(|target| build_and_run(build.path(), target))
 }
 
 /// Checks that CMake installs the library of the macOS package under the name that programs load.
@@ -149,6 +159,17 @@ fn configure(prefix: &Path, build: &Path) -> Result<()> {
     cmake.arg("-S").arg(root.join("bindings/c/tests/cmake")).arg("-B").arg(build);
     cmake.arg(format!("-DCMAKE_PREFIX_PATH={}", prefix.display()));
     step::output(cmake.arg(format!("-DSOURCES={}", root.join(HELLO).display()))).map(drop)
+}
+
+/// Builds a program of the project that is configured in `build`, and checks its output.
+fn build_and_run(build: &Path, target: &str) -> Result<()> {
+    step::output(Command::new("cmake").arg("--build").arg(build).args(["--target", target]))?;
+    run_hello(&build.join(target))
+}
+
+fn run_hello(program: &Path) -> Result<()> {
+    let expected = workspace::root().join(HELLO).join("expected.txt");
+    step::expect_output(&mut Command::new(program), &expected)
 }
 
 /// Returns a command that installs the project in `build` under `destination`.
