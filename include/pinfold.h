@@ -238,7 +238,7 @@ enum {
     /** The server requires authentication, and the session did not authenticate. Pinfold's
      * client reports this condition as `AUTH_FAILED`. */
     PINFOLD_ERR_SESSION_CLOSED_REQUIRE_SASL_AUTH = -124,
-    /** The write would exceed a quota or the limit on data. */
+    /** The request would exceed a quota, the limit on data or a limit on watches. */
     PINFOLD_ERR_QUOTA_EXCEEDED = -125,
     /** The server dropped the request because it was queued for too long. */
     PINFOLD_ERR_THROTTLED_OP = -127,

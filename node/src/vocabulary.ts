@@ -88,7 +88,7 @@ export const ErrorCode = {
    * reports this condition as `AUTH_FAILED`.
    */
   SESSION_CLOSED_REQUIRE_SASL_AUTH: -124,
-  /** The write would exceed a quota or the limit on data. */
+  /** The request would exceed a quota, the limit on data or a limit on watches. */
   QUOTA_EXCEEDED: -125,
   /** The server dropped the request because it was queued for too long. */
   THROTTLED_OP: -127,

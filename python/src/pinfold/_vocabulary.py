@@ -666,7 +666,7 @@ class SessionClosedRequireSaslAuthError(Error):
 
 
 class QuotaExceededError(Error):
-    """The write would exceed a quota or the limit on data."""
+    """The request would exceed a quota, the limit on data or a limit on watches."""
 
     code = -125
     name = "QUOTA_EXCEEDED"

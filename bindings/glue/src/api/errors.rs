@@ -235,8 +235,8 @@ pub(super) static ERRORS: &[ErrorCode] = &[
     error(
         -125,
         "QUOTA_EXCEEDED",
-        "The write would exceed a quota or the limit on data.",
-        "Only after freeing space or raising the quota.",
+        "The request would exceed a quota, the limit on data or a limit on watches.",
+        "Only after freeing space or raising the limit.",
     ),
     error(
         -127,

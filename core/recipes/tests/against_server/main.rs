@@ -40,6 +40,7 @@ mod lock {
     mod observer;
     mod removal;
     mod run;
+    mod watch_limit;
 }
 
 mod queue {

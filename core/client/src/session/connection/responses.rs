@@ -234,7 +234,14 @@ impl Session {
         if pending.kind == ReplyKind::Exists && err == ErrorCode::NoNode.code() {
             return Ok(Ok(Response::Exists(None)));
         }
-        Ok(Err(Error::from_code(err)))
+        let error = Error::from_code(err);
+        if pending.watch.is_some() && error.is(ErrorCode::QuotaExceeded) {
+            return Ok(Err(error.with_hint(
+                "the server has no room for this watch; remove other watches, or raise \
+                 pinfold.watchesPerConnection or pinfold.watchBytes",
+            )));
+        }
+        Ok(Err(error))
     }
 
     /// Adds or removes the watch that a finished request refers to.

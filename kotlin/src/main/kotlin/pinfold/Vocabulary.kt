@@ -127,7 +127,7 @@ public class ReconfigDisabledException internal constructor(failure: Failure) : 
  */
 public class SessionClosedRequireSaslAuthException internal constructor(failure: Failure) : PinfoldException(failure)
 
-/** The write would exceed a quota or the limit on data. */
+/** The request would exceed a quota, the limit on data or a limit on watches. */
 public class QuotaExceededException internal constructor(failure: Failure) : PinfoldException(failure)
 
 /** The server dropped the request because it was queued for too long. */
