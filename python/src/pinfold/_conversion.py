@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 from functools import partial
 from typing import Any
 
@@ -103,8 +103,10 @@ def schedules(value: list[tuple[Any, ...]]) -> list[Schedule]:
     return [Schedule._make(one) for one in value]
 
 
-def words(name: str, words: Sequence[str]) -> list[str]:
+def words(name: str, words: Iterable[str]) -> list[str]:
     """Some words; one that stands alone would be taken for its letters."""
     if isinstance(words, str):
         raise TypeError(f"{name} must be a sequence of str, as [{words!r}]")
+    if isinstance(words, bytes):
+        raise TypeError(f"{name} must be a sequence of str, not bytes")
     return list(words)

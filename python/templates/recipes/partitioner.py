@@ -83,7 +83,7 @@ class Partitioner(_Events[RecipeEvent], _recipes.Partitioner):
         return self._client._submit(op, to.multi_results)
 
 
-@operation("partitioner_join", items=list(items), for_run=False)
+@operation("partitioner_join", items=to.words("items", items), for_run=False)
 def partitioner(
     client, path, id, items: Iterable[str], capacity, timeout, *, even, data
 ) -> Reply[Partitioner]:
