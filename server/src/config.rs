@@ -35,7 +35,7 @@ use std::time::Duration;
 pub use admin::Admin;
 pub use authentication::{Authentication, Credentials, DigestAlgorithm};
 pub use ensemble::{Ensemble, Member};
-pub(crate) use ensemble::{MYID, read_myid};
+pub(crate) use ensemble::{MYID, UNSET_ID, read_myid};
 pub use limits::Limits;
 pub use listen::ListenSource;
 use listen::{Listen, is_consistent};

@@ -60,6 +60,12 @@ pub fn read_myid(data_dir: &Path) -> io::Result<String> {
     config::read_myid(&OsFileSystem, data_dir)
 }
 
+/// Returns `true` if `data_dir` has a `myid` file, unless that file marks the ID as unset.
+pub fn has_myid(data_dir: &Path) -> bool {
+    let is_unset = read_myid(data_dir).is_ok_and(|line| line == config::UNSET_ID);
+    data_dir.join(config::MYID).exists() && !is_unset
+}
+
 /// Listens on `host:port` as a server does, so that `0.0.0.0` includes IPv6. The listener does not
 /// block.
 ///

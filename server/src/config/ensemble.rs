@@ -19,6 +19,8 @@ use crate::error::ServerError;
 
 /// The name of the file in the data directory that contains the server's ID.
 pub(crate) const MYID: &str = "myid";
+/// The content of `myid` that ZooKeeper reads as no ID.
+pub(crate) const UNSET_ID: &str = "-1";
 
 /// The configured members of the ensemble, keyed by server ID. Empty for a standalone server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -96,7 +98,8 @@ impl Ensemble {
     /// Returns this server's ID, which is read from the `myid` file in the data directory.
     ///
     /// A server without peers does not need the file. Such a server falls back to the ID in its
-    /// `server.N` line, or to 1 if there is no such line.
+    /// `server.N` line, or to 1 if there is no such line. Without any such line, an ID of -1 counts
+    /// as a missing file.
     ///
     /// # Errors
     ///
@@ -106,9 +109,15 @@ impl Ensemble {
         let path = data_dir.join(MYID);
         let invalid = |reason: String| Err(ServerError::Identity { path: path.clone(), reason });
         let id = match read_myid(fs, data_dir) {
+            Ok(line) if line == UNSET_ID && self.members.is_empty() => 1,
             Ok(line) => match line.parse() {
                 Ok(id @ 0..=MAX_ID) => id,
-                _ => return invalid(format!("{line:?} is not a valid server ID")),
+                _ => {
+                    return invalid(format!(
+                        "{line:?} is not a valid server ID; write the N of this server's server.N \
+                         line, or 1 if there are no such lines"
+                    ));
+                }
             },
             Err(_) if !self.has_peers() => self.members.keys().next().copied().unwrap_or(1),
             Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
@@ -282,5 +291,18 @@ mod tests {
         }
         ensemble.set(&Setting { place: "test", key: "server.4", value: "c:1:2" }).unwrap();
         assert_eq!(ensemble.member(4).unwrap().host, "c", "the last line should win");
+    }
+
+    #[test]
+    fn only_a_server_without_members_accepts_an_unset_id() {
+        let dir = tempfile::tempdir().unwrap();
+        std::fs::write(dir.path().join(MYID), "-1\n").unwrap();
+        let mut ensemble = Ensemble::default();
+        assert_eq!(ensemble.own_id(&OsFileSystem, dir.path()).unwrap(), 1);
+        for key in ["server.1", "server.2"] {
+            ensemble.set(&Setting { place: "test", key, value: "a:1:2" }).unwrap();
+            let refusal = ensemble.own_id(&OsFileSystem, dir.path()).unwrap_err().to_string();
+            assert!(refusal.contains("not a valid server ID; write the N"), "{refusal}");
+        }
     }
 }

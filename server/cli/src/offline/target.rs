@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf, absolute};
 use std::sync::Arc;
 
-use pinfold_server::internal::read_myid;
+use pinfold_server::internal::{has_myid, read_myid};
 use pinfold_server::log_store::{REGISTER, adopt};
 use pinfold_state::StateMachine;
 use pinfold_storage::{Claim, DataDir, OsFileSystem};
@@ -159,24 +159,24 @@ pub(super) fn resolve(path: &Path) -> PathBuf {
     path.ancestors().find_map(|dir| dir.canonicalize().ok()).unwrap_or_default()
 }
 
-/// Reads the server ID in `dir`. Returns `None` if there is no `myid` file.
+/// Reads the server ID in `dir`. Returns `None` if `myid` is missing or unset.
 pub(super) fn read_id(dir: &Path) -> Result<Option<u64>, OfflineError> {
-    let path = dir.join(MYID);
-    if !path.exists() {
+    if !has_myid(dir) {
         return Ok(None);
     }
+    let path = dir.join(MYID);
     let line = read_myid(dir).map_err(|error| error_at(&path, error))?;
     let invalid = |_| error_at(&path, format_args!("{line:?} is not a valid server ID"));
     line.parse().map(Some).map_err(invalid)
 }
 
-/// Copies the `myid` file atomically, unless `target` has one or `source` has none.
+/// Copies the `myid` file atomically, unless `target` has an ID or `source` has none.
 pub(super) fn copy_id(source: &Path, target: &Path) -> Result<(), OfflineError> {
-    let from = source.join(MYID);
-    let to = target.join(MYID);
-    if to.exists() || !from.exists() {
+    if has_myid(target) || !has_myid(source) {
         return Ok(());
     }
+    let from = source.join(MYID);
+    let to = target.join(MYID);
     let bytes = fs::read(&from).map_err(|error| error_at(&from, error))?;
     let temporary = target.join(".myid.tmp");
     let copied = fs::File::create(&temporary).and_then(|mut file| {

@@ -372,6 +372,25 @@ fn restore_reports_the_server_id_on_standard_error() {
 }
 
 #[test]
+fn myid_of_minus_one_counts_as_a_missing_file() {
+    let scratch = Scratch::new();
+    for directory in ["data", "unset"] {
+        fs::create_dir(scratch.path(directory)).unwrap();
+        fs::write(scratch.path(directory).join("myid"), "-1\n").unwrap();
+    }
+    scratch.create("data", "/kept");
+    scratch.json("backup data backup");
+    for source in ["data", "backup"] {
+        assert!(scratch.restore(source).1.contains(&"/kept".into()), "{source}");
+    }
+
+    fs::write(scratch.path("data/myid"), "3\n").unwrap();
+    scratch.json("restore data unset");
+    scratch.create("unset", "/served");
+    assert_eq!(fs::read_to_string(scratch.path("unset/myid")).unwrap(), "3\n");
+}
+
+#[test]
 fn restored_files_belong_to_the_owner_of_the_directory() {
     let scratch = Scratch::new();
     scratch.create("data", "/kept");
