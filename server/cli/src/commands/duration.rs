@@ -2,16 +2,19 @@
 
 use std::time::Duration;
 
-use jiff::SignedDuration;
+use jiff::{Span, SpanRelativeTo};
 
-/// Parses a duration such as `500ms`, `5s` or `1h30m`. Every value except `0` requires a unit.
+/// Parses a duration such as `500ms`, `1h30m` or `7d`. Every value except `0` requires a unit.
+///
+/// A day has 24 hours. Months and years are refused, because their lengths vary.
 pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     if text == "0" {
         return Ok(Duration::ZERO);
     }
-    let time = text.parse::<SignedDuration>().ok();
-    time.and_then(|time| Duration::try_from(time).ok())
-        .ok_or_else(|| "expected a number with a unit, such as 500ms, 5s, 2m or 1h30m".to_owned())
+    text.parse::<Span>()
+        .and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()))
+        .and_then(Duration::try_from)
+        .map_err(|_| "expected a number with a unit, such as 500ms, 5s, 2m, 1h30m or 7d".to_owned())
 }
 
 #[cfg(test)]
@@ -28,6 +31,17 @@ mod tests {
         assert_eq!(ms("0"), Ok(0));
         for text in ["5", "-5s", "", "5 bananas"] {
             assert!(ms(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn days_and_weeks_have_fixed_lengths_but_months_and_years_do_not() {
+        for (text, hours) in [("7d", 168), ("1d12h", 36), ("2w", 336), ("0d", 0)] {
+            assert_eq!(parse_duration(text), Ok(Duration::from_hours(hours)), "{text}");
+        }
+        assert_eq!(parse_duration("1.5h"), Ok(Duration::from_mins(90)));
+        for text in ["1mo", "1y", "-7d"] {
+            assert!(parse_duration(text).is_err(), "{text}");
         }
     }
 }

@@ -58,7 +58,8 @@ pub(crate) struct Backup {
     #[arg(long, conflicts_with = "destination")]
     pub(super) verify: bool,
     /// Deletes old history from FOLDER before the copy: all that precedes the newest intact
-    /// snapshot older than this duration, such as 168h [default: keep everything].
+    /// snapshot older than this duration, such as 7d. 0 deletes nothing [default: keep
+    /// everything].
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     #[arg(conflicts_with_all = ["list", "verify"])]
     keep: Option<Duration>,
@@ -115,8 +116,13 @@ fn extend(
     // The copy starts after this observation, so it has every write that the source had served.
     let freshness = Freshness::observe(&source);
     let log = check_source(&source, directory)?;
-    if let Some(keep) = keep {
-        prune(&source, folder, *keep)?;
+    match *keep {
+        // In zoo.cfg and in many backup tools, 0 turns deletion off.
+        Some(Duration::ZERO) => {
+            warn("--keep 0 deletes nothing; to keep only the latest snapshot, pass --keep 1ms");
+        }
+        Some(keep) => prune(&source, folder, keep)?,
+        None => {}
     }
 
     let copying = show_size(folder.to_owned());

@@ -244,7 +244,7 @@ def test_restore_returns_all_servers_to_a_pruned_backup(cluster: Cluster) -> Non
 
     cluster.follow("pinfold set /restored whole")
     assert cluster.read("pinfold-0", "/restored") == "whole"
-    command = ["pinfold", "backup", "/data", "/backups/zoo", "--keep=0"]
+    command = ["pinfold", "backup", "/data", "/backups/zoo", "--keep=1ms"]
     patch_backup(cluster, "/spec/jobTemplate/spec/template/spec/containers/0/command", command)
     assert min(oldest) not in run_backup(cluster, "pruning-backup")
     cluster.follow("pinfold set /restored damaged")

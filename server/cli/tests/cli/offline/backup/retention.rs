@@ -23,13 +23,13 @@ fn old_history_is_deleted_and_the_rest_is_restored() {
     let scratch = Scratch::new();
     for znode in ["/first", "/second", "/third"] {
         create_with_snapshot(&scratch, znode);
-        scratch.json("backup data backup --keep 1h");
+        scratch.json("backup data backup --keep 7d");
     }
     let [first, third] = ["/first", "/third"].map(|znode| scratch.record("backup", znode));
     scratch.restore(&format!("backup --at {}", first["index"]));
 
     scratch.create("data", "/last");
-    let summary = scratch.json("backup data backup --keep 0");
+    let summary = scratch.json("backup data backup --keep 1ms");
     assert!(summary["first"].as_u64() >= third["index"].as_u64(), "{summary}");
     assert_eq!(files(&scratch.path("backup"), "snapshots").len(), 1);
     assert!(!scratch.path(first["file"].as_str().unwrap()).exists());
@@ -44,9 +44,26 @@ fn old_history_is_deleted_and_the_rest_is_restored() {
 }
 
 #[test]
+fn zero_deletes_nothing_and_still_copies() {
+    let scratch = Scratch::new();
+    for znode in ["/first", "/second"] {
+        create_with_snapshot(&scratch, znode);
+        scratch.json("backup data backup");
+    }
+    let first = scratch.record("backup", "/first");
+
+    scratch.create("data", "/last");
+    let result = scratch.run("backup data backup --keep 0");
+    assert_eq!(result.status, Some(0), "{result:?}");
+    assert!(result.err.contains("--keep 0 deletes nothing"), "{result:?}");
+    scratch.restore(&format!("backup --at {}", first["index"]));
+    assert!(scratch.restore("backup").1.contains(&"/last".into()));
+}
+
+#[test]
 fn only_a_backup_of_the_source_is_pruned() {
     let scratch = Scratch::populated();
     scratch.create("other", "/other");
-    scratch.fails("backup other backup --keep 0", 2, "the backup of another data directory");
-    scratch.fails("backup backup data --keep 0", 2, "is the data directory of a server");
+    scratch.fails("backup other backup --keep 1ms", 2, "the backup of another data directory");
+    scratch.fails("backup backup data --keep 1ms", 2, "is the data directory of a server");
 }
