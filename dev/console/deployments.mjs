@@ -18,6 +18,7 @@ import {
   scratch,
   serve,
   startServer,
+  submitLogin,
   superUser,
   useOwnPage,
   waitForText,
@@ -44,9 +45,16 @@ async function repairQueue(url, root, hosts = []) {
   assert.equal(pinfold("get", root, ...hosts), "repaired");
 }
 
-/** Starts a proxy that strips a path prefix and adds no header, and returns its URL. */
-async function startProxy(context) {
+/**
+ * Starts a proxy that strips a path prefix and adds no header, and returns its URL. If `basic` is
+ * given, the proxy requires that `USER:PASSWORD` by HTTP's Basic scheme.
+ */
+async function startProxy(context, basic = undefined) {
   const proxy = createServer((incoming, outgoing) => {
+    if (basic && incoming.headers.authorization !== `Basic ${btoa(basic)}`) {
+      outgoing.writeHead(401, { "WWW-Authenticate": 'Basic realm="staff"' }).end();
+      return;
+    }
     const [, path] = /^\/tools\/pinfold(\/.*)/.exec(incoming.url) ?? [];
     if (path === undefined) {
       outgoing.writeHead(404).end();
@@ -117,6 +125,16 @@ export function deploymentTests() {
       await repairQueue(url, root);
       await button("Log out").click();
     }
+  });
+
+  test("the login works behind a proxy that has a password of its own", async (t) => {
+    await useOwnPage(t, { httpCredentials: { username: "staff", password: "door" } });
+    await page.goto(`${await startProxy(t, "staff:door")}/console#servers`);
+    await submitLogin("admin:wrong");
+    await waitForText("The password is wrong");
+    await submitLogin(ADMIN);
+    await button("Log out").waitFor();
+    await waitForText("standalone");
   });
 
   test("a follower shows the effect of each change at once", async (t) => {

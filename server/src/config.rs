@@ -85,7 +85,8 @@ pub struct Config {
     /// The limits on client connections, requests, watches and data.
     pub limits: Limits,
     /// The four-letter words that the server executes (`4lw.commands.whitelist`). With a zoo.cfg,
-    /// the default is `srvr`. Without a zoo.cfg, the default is every word except `hand`.
+    /// the default is `srvr`. Without a zoo.cfg, the default is every word except `hand`, and
+    /// except `dump`, `wchc` and `wchp` if clients must authenticate.
     pub four_letter_words: Words,
     /// The super user and ACL enforcement settings.
     pub authentication: Authentication,

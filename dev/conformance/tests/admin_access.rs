@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use Level::{Administrator, Operator, Public};
+use Level::{Administrator, Operator, Paths, Public};
 use User::{Anonymous, Named, Ordinary, Super, WrongPassword};
 use pinfold_proto::records::{SetAclRequest, StatResponse};
 use pinfold_proto::{Acl, OpCode};
@@ -14,12 +14,14 @@ use pinfold_testkit::process::SUPER_DIGEST;
 use serde_json::Value;
 use xtask::build::third_party::start_nginx;
 
-/// The level of access that a route requires.
-#[derive(Clone, Copy, Debug)]
+/// The level of access that a route requires. Each level includes the earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, PartialOrd)]
 enum Level {
     Public,
     /// Administrators, and callers that the server trusts because they look local.
     Operator,
+    /// Administrators, and callers that look local if the setting explicitly trusts them.
+    Paths,
     Administrator,
 }
 
@@ -32,7 +34,7 @@ const ROUTES: &[(&str, Level)] = &[
     ("GET /commands/connection_stat_reset", Operator),
     ("GET /commands/connections", Operator),
     ("GET /commands/dirs", Public),
-    ("GET /commands/dump", Operator),
+    ("GET /commands/dump", Paths),
     ("GET /commands/environment", Operator),
     ("GET /commands/get_trace_mask", Public),
     ("GET /commands/hash", Operator),
@@ -53,8 +55,8 @@ const ROUTES: &[(&str, Level)] = &[
     ("GET /commands/system_properties", Operator),
     ("GET /commands/voting_view", Operator),
     ("GET /commands/watch_summary", Public),
-    ("GET /commands/watches", Operator),
-    ("GET /commands/watches_by_path", Operator),
+    ("GET /commands/watches", Paths),
+    ("GET /commands/watches_by_path", Paths),
     ("GET /commands/zabstate", Operator),
     ("GET /console", Public),
     ("GET /console/api", Public),
@@ -130,9 +132,9 @@ fn serve(dir: &Path, settings: &[(&str, &str)]) -> Server {
 
 /// Calls every route as every user, and compares the outcome with the route's level.
 ///
-/// `trusts_local` is whether the server should trust a caller that looks local, and `clients` are
-/// the users that the console should admit at all.
-fn assert_access(settings: &[(&str, &str)], trusts_local: bool, clients: &[User]) {
+/// `local` is the level that the server should grant to a caller that looks local, and `clients`
+/// are the users that the console should admit at all.
+fn assert_access(settings: &[(&str, &str)], local: Level, clients: &[User]) {
     let dir = tempfile::tempdir().unwrap();
     let server = serve(dir.path(), settings);
     let direct = server.admin_address().unwrap();
@@ -141,20 +143,16 @@ fn assert_access(settings: &[(&str, &str)], trusts_local: bool, clients: &[User]
     let plain = start_nginx(&dir.path().join("plain"), &plain).unwrap();
     let forwarding = start_nginx(&dir.path().join("forwarding"), &forwarding).unwrap();
     let ways = [
-        ("directly", direct, trusts_local),
-        ("through a plain proxy_pass", plain.address(), trusts_local),
-        ("with X-Forwarded-For", forwarding.address(), false),
+        ("directly", direct, local),
+        ("through a plain proxy_pass", plain.address(), local),
+        ("with X-Forwarded-For", forwarding.address(), Public),
     ];
-    for (way, address, is_trusted) in ways {
+    for (way, address, granted) in ways {
         for &(route, level) in ROUTES {
             let (method, path) = route.split_once(' ').unwrap();
             for (user, authorization) in USERS {
                 let is_administrator = [Named, Super].contains(&user);
-                let has_level = match level {
-                    Public => true,
-                    Operator => is_administrator || is_trusted,
-                    Administrator => is_administrator,
-                };
+                let has_level = is_administrator || level <= granted;
                 let is_admitted = !path.starts_with("/console/api/") || clients.contains(&user);
                 let headers = Vec::from_iter(authorization.map(|text| ("Authorization", text)));
                 let reply = request(address, method, path, &headers, b"").unwrap();
@@ -186,24 +184,29 @@ fn every_route_has_a_row() {
 
 #[test]
 fn all_data_needs_an_administrator_even_if_the_caller_looks_local() {
-    assert_access(&[], true, EVERYONE);
+    assert_access(&[], Operator, EVERYONE);
+}
+
+#[test]
+fn local_callers_can_be_trusted_with_the_paths_of_znodes() {
+    assert_access(&[("pinfold.adminTrustsLocalCallers", "true")], Paths, EVERYONE);
 }
 
 #[test]
 fn local_callers_can_be_required_to_log_in() {
-    assert_access(&[("pinfold.adminTrustsLocalCallers", "false")], false, EVERYONE);
+    assert_access(&[("pinfold.adminTrustsLocalCallers", "false")], Public, EVERYONE);
 }
 
 #[test]
 fn console_requires_a_sasl_user_if_clients_need_one() {
-    assert_access(&[("sessionRequireClientSASLAuth", "true")], true, &[Ordinary, Super]);
+    assert_access(&[("sessionRequireClientSASLAuth", "true")], Operator, &[Ordinary, Super]);
 }
 
 #[test]
 fn console_applies_the_enforced_schemes() {
     let settings = [("enforce.auth.enabled", "true"), ("enforce.auth.schemes", "digest")];
     // As on the client port, the `digest` scheme turns any password into an identity.
-    assert_access(&settings, true, &[WrongPassword, Ordinary, Named, Super]);
+    assert_access(&settings, Operator, &[WrongPassword, Ordinary, Named, Super]);
 }
 
 #[test]

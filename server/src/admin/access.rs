@@ -2,8 +2,9 @@
 //!
 //! An address says little about a caller, because a reverse proxy on the same machine makes every
 //! caller look local. The console, `snapshot` and `restore` therefore always need credentials. As
-//! in ZooKeeper, a caller that looks local may run the other commands without credentials, unless
-//! `pinfold.adminTrustsLocalCallers` is `false`.
+//! in ZooKeeper, a caller that looks local may run the other commands without credentials, except
+//! for those that list znodes once the server has an administrator.
+//! `pinfold.adminTrustsLocalCallers` overrides that in either direction.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -26,12 +27,15 @@ const PROXY_HEADERS: [HeaderName; 4] = [
 ];
 /// The header in which a browser reports whether a request is cross-site.
 const SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
+/// The header in which the console's page sends its login, so that a proxy can use `Authorization`
+/// for a login of its own.
+const CONSOLE_LOGIN: HeaderName = HeaderName::from_static("x-pinfold-authorization");
 
 /// The sender of an HTTP request.
 pub(super) struct Caller {
     address: IpAddr,
     origin: RequestOrigin,
-    /// The `Authorization` header, in ZooKeeper's format: a scheme followed by credentials.
+    /// The caller's login, in ZooKeeper's format: a scheme followed by credentials.
     authorization: Option<String>,
     /// The identities established by the caller's TLS certificate.
     certificate_ids: Vec<Id>,
@@ -53,9 +57,13 @@ enum RequestOrigin {
 pub(super) enum Access {
     /// Read access to metrics and status that do not reveal clients, znodes or settings.
     Metrics,
-    /// Access to commands that reveal clients, znodes or settings, or that reset statistics. It is
-    /// granted to administrators and to trusted local callers.
+    /// Access to commands that reveal clients, settings or the names in metrics, or that reset
+    /// statistics. It is granted to administrators and to trusted local callers.
     Operator,
+    /// Access to commands that list znodes regardless of their ACLs. It is granted to
+    /// administrators and to trusted local callers. By default, that trust ends once the server has
+    /// an administrator.
+    Paths,
     /// Access to the data, as far as its ACLs allow. It is only granted to administrators: the
     /// super user, and the identities to which the root's ACL grants all permissions by name.
     Full,
@@ -64,15 +72,17 @@ pub(super) enum Access {
 /// The reason that a request was denied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum AccessError {
-    /// The request has no `Authorization` header.
+    /// The request has no credentials.
     MissingCredentials,
+    /// A local caller has asked for a list of znodes without credentials.
+    PrivatePaths,
     /// The credentials are invalid.
     NotAuthenticated,
     /// The caller is not an administrator.
     NotAuthorized,
     /// The caller has not authenticated with a scheme that the server requires of its clients.
     SchemeRequired,
-    /// The console admits teams, but the request has no `Authorization` header.
+    /// The console admits teams, but the request has no credentials.
     MissingLogin,
     /// The console admits teams, but the server does not know the caller's identity.
     UnknownUser,
@@ -108,18 +118,29 @@ impl Caller {
         } else {
             RequestOrigin::Forwarded
         };
-        let authorization = headers.get(AUTHORIZATION).filter(|value| !value.is_empty());
-        let authorization = authorization.map(|value| config::text::decode(value.as_bytes()));
-        Caller { address, origin, authorization, certificate_ids }
+        Caller { address, origin, authorization: login(headers, &AUTHORIZATION), certificate_ids }
+    }
+
+    /// Uses the login of the console's page in place of `Authorization`, if `headers` have one.
+    ///
+    /// Only the console may call this. A proxy can remove `Authorization` to block admin commands
+    /// such as `snapshot`, and a second header must not bypass that.
+    pub(super) fn with_console_login(self, headers: &HeaderMap) -> Caller {
+        Caller { authorization: login(headers, &CONSOLE_LOGIN).or(self.authorization), ..self }
     }
 
     /// Checks that the caller has the given level of access.
     pub(super) fn authorize(&self, access: Access, shared: &Shared) -> Result<(), AccessError> {
         let trusts_local = shared.config.credentials.admin_trusts_local_callers;
-        let is_trusted = self.origin == RequestOrigin::Local && trusts_local;
+        let is_trusted = self.origin == RequestOrigin::Local && trusts_local != Some(false);
+        let keeps_paths_private = || trusts_local.is_none() && has_administrator(shared);
         match access {
             Access::Metrics => Ok(()),
             Access::Operator if is_trusted => Ok(()),
+            Access::Paths if is_trusted && !keeps_paths_private() => Ok(()),
+            Access::Paths if is_trusted && self.authorization.is_none() => {
+                Err(AccessError::PrivatePaths)
+            }
             _ => self.authorize_administrator(shared),
         }
     }
@@ -211,7 +232,7 @@ impl Caller {
         Id::new("ip", self.address.to_string())
     }
 
-    /// Returns the identities that the `Authorization` header establishes.
+    /// Returns the identities that the caller's login establishes.
     fn authenticate(&self, shared: &Shared) -> Result<Vec<Id>, AccessError> {
         let header = self.authorization.as_deref().ok_or(AccessError::MissingCredentials)?;
         let ids = match header.split_once(' ').unwrap_or((header, "")) {
@@ -222,6 +243,12 @@ impl Caller {
         };
         if ids.is_empty() { Err(AccessError::NotAuthenticated) } else { Ok(ids) }
     }
+}
+
+/// Returns the text of the header `name`, unless it is missing or empty.
+fn login(headers: &HeaderMap, name: &HeaderName) -> Option<String> {
+    let value = headers.get(name).filter(|value| !value.is_empty())?;
+    Some(config::text::decode(value.as_bytes()))
 }
 
 /// Returns `false` if no super user is configured and the ACL of `/` names no identity, as on a new

@@ -41,7 +41,7 @@ pub(super) const COMMANDS: &[Command] = &[
     command(&["connection_stat_reset", "crst"], Access::Operator),
     command(&["connections", "cons"], Access::Operator),
     command(&["dirs"], Access::Metrics),
-    command(&["dump"], Access::Operator),
+    command(&["dump"], Access::Paths),
     always_available(&["environment", "env", "envi"], Access::Operator),
     always_available(&["get_trace_mask", "gtmk"], Access::Metrics),
     command(&["hash"], Access::Operator),
@@ -62,8 +62,8 @@ pub(super) const COMMANDS: &[Command] = &[
     always_available(&["system_properties", "sysp"], Access::Operator),
     command(&["voting_view"], Access::Operator),
     command(&["watch_summary", "wchs"], Access::Metrics),
-    command(&["watches", "wchc"], Access::Operator),
-    command(&["watches_by_path", "wchp"], Access::Operator),
+    command(&["watches", "wchc"], Access::Paths),
+    command(&["watches_by_path", "wchp"], Access::Paths),
     always_available(&["zabstate"], Access::Operator),
 ];
 

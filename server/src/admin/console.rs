@@ -29,7 +29,7 @@ use tokio::sync::Semaphore;
 use super::access::{self, Caller};
 use super::body;
 use super::commands::Query;
-use super::http::{JSON, Reply, denied, reply};
+use super::http::{JSON, Reply, TEXT, denied, reply};
 use super::prometheus::RecipeMetrics;
 use crate::shared::Shared;
 
@@ -183,6 +183,20 @@ fn describe_api(shared: &Shared) -> Value {
     json!({ "routes": routes.collect::<Value>(), "has_administrator": has_administrator })
 }
 
+/// Returns the response that rejects a request for the console, if the console is disabled or the
+/// caller would not be admitted as a client. The static files contain no data, and stay available
+/// so that the user can log in.
+fn reject_request(shared: &Shared, caller: &Caller, path: &str) -> Option<Reply> {
+    if !shared.config.credentials.console {
+        let text = "The console is disabled by pinfold.console=false.\n";
+        return Some(reply(StatusCode::NOT_FOUND, TEXT, text));
+    }
+    let endpoint = path.strip_prefix(CONSOLE)?.strip_prefix("/api/")?;
+    let (status, response) =
+        denied(shared, caller, endpoint, caller.check_enforced_schemes(shared).err()?);
+    Some(reply(status, JSON, super::json::text(&response)))
+}
+
 impl Console {
     pub(super) fn new(
         shared: Arc<Shared>,
@@ -217,10 +231,29 @@ impl Console {
         query: Query,
         request: Request<Incoming>,
     ) -> Reply {
+        let mut response = self.route(caller, query, request).await;
+        let headers = response.headers_mut();
+        headers.insert(CONTENT_SECURITY_POLICY, POLICY);
+        headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+        // A shared cache does not recognize the page's login as a credential, and would otherwise
+        // give one user's reply to another.
+        headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        response
+    }
+
+    async fn route(
+        self: &Arc<Console>,
+        caller: &Caller,
+        query: Query,
+        request: Request<Incoming>,
+    ) -> Reply {
         let path = request.uri().path();
+        if let Some(rejection) = reject_request(&self.shared, caller, path) {
+            return rejection;
+        }
         let is_directory = path.ends_with('/');
         let path = path.strip_prefix(CONSOLE).unwrap_or(path).trim_end_matches('/').to_owned();
-        let mut response = match FILES.iter().find(|(name, ..)| *name == path) {
+        match FILES.iter().find(|(name, ..)| *name == path) {
             // The page's links are relative, so that a proxy can serve it under any prefix.
             Some(("", kind, text)) if is_directory => {
                 let text = text.replace("\"console/", "\"");
@@ -228,12 +261,7 @@ impl Console {
             }
             Some((_, kind, text)) => reply(StatusCode::OK, HeaderValue::from_static(kind), *text),
             None => self.api(caller, &path, query, request).await,
-        };
-        let headers = response.headers_mut();
-        headers.insert(CONTENT_SECURITY_POLICY, POLICY);
-        headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-        headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
-        response
+        }
     }
 
     async fn api(

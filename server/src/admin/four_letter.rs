@@ -66,7 +66,7 @@ impl Word {
         // Clients use `isro` to search for a writable server. Like ZooKeeper, we always allow this
         // word if read-only mode is enabled.
         let is_read_write_probe = self.0 == "isro" && config.read_only;
-        is_read_write_probe || config.four_letter_words.contain(self.0)
+        is_read_write_probe || config.allows_word(self.0)
     }
 
     /// Executes the word and returns its output. If the word is not on the whitelist, this method

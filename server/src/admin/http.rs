@@ -42,7 +42,7 @@ const LIVE: &str = "/livez";
 const READY: &str = "/readyz";
 const METRICS: &str = "/metrics";
 
-const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
+pub(super) const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 const PROMETHEUS_TEXT: HeaderValue = HeaderValue::from_static(exposition::CONTENT_TYPE);
 const HTML: HeaderValue = HeaderValue::from_static("text/html; charset=utf-8");
 pub(super) const JSON: HeaderValue = HeaderValue::from_static("application/json");
@@ -216,7 +216,7 @@ impl HttpConnection {
             let in_progress = self.activity.begin_request();
             async move {
                 let reply = match self.service {
-                    HttpService::Admin => self.respond(&caller, request).await,
+                    HttpService::Admin => self.respond(caller, request).await,
                     HttpService::Metrics => self.serve_metrics(&caller, request).await,
                 };
                 // The body owns `in_progress`, so that a download counts until it is complete.
@@ -255,7 +255,7 @@ impl HttpConnection {
     }
 
     /// Routes a request to the admin server.
-    async fn respond(&self, caller: &Caller, request: Request<Incoming>) -> Reply {
+    async fn respond(&self, caller: Caller, request: Request<Incoming>) -> Reply {
         let shared = &*self.shared;
         let path = request.uri().path();
         if let LIVE | READY = path {
@@ -267,10 +267,8 @@ impl HttpConnection {
         }
         let query = query(request.uri().query().unwrap_or_default());
         if path.strip_prefix(CONSOLE).is_some_and(|rest| rest.is_empty() || rest.starts_with('/')) {
-            if let Some(rejection) = reject_console_request(shared, caller, path) {
-                return rejection;
-            }
-            return self.console.respond(caller, query, request).await;
+            let caller = caller.with_console_login(request.headers());
+            return self.console.respond(&caller, query, request).await;
         }
         let subpath = path.strip_prefix(&*shared.config.admin.command_url);
         let name = match subpath {
@@ -289,7 +287,7 @@ impl HttpConnection {
                 (StatusCode::OK, CommandResponse::error(&name, format!("Unknown command: {name}")))
             }
             Some(command) => match caller.authorize(command.access, shared) {
-                Err(denial) => denied(shared, caller, command.names[0], denial),
+                Err(denial) => denied(shared, &caller, command.names[0], denial),
                 Ok(()) => {
                     if let Some(transfer) = Transfer::named(command.names[0]) {
                         let ids = caller.identities(shared);
@@ -327,20 +325,6 @@ fn reject_unless_get(request: &Request<Incoming>) -> Option<Reply> {
     let mut rejection = reply(StatusCode::METHOD_NOT_ALLOWED, TEXT, "Only GET is allowed.\n");
     rejection.headers_mut().insert(ALLOW, HeaderValue::from_static("GET, HEAD"));
     Some(rejection)
-}
-
-/// Returns the response that rejects a request for the console, if the console is disabled or the
-/// caller would not be admitted as a client. The static files contain no data, and stay available
-/// so that the user can log in.
-fn reject_console_request(shared: &Shared, caller: &Caller, path: &str) -> Option<Reply> {
-    if !shared.config.credentials.console {
-        let text = "The console is disabled by pinfold.console=false.\n";
-        return Some(reply(StatusCode::NOT_FOUND, TEXT, text));
-    }
-    let endpoint = path.strip_prefix(CONSOLE)?.strip_prefix("/api/")?;
-    let (status, response) =
-        denied(shared, caller, endpoint, caller.check_enforced_schemes(shared).err()?);
-    Some(reply(status, JSON, json::text(&response)))
 }
 
 fn health(state: Result<(), String>) -> Reply {
@@ -385,6 +369,12 @@ pub(super) fn denied(
             "Auth info is missing for the command: send the header `Authorization: digest \
              USER:PASSWORD` for the super user, or for a user to whom the ACL of / grants all \
              permissions by name",
+        ),
+        AccessError::PrivatePaths => (
+            StatusCode::UNAUTHORIZED,
+            "Auth info is missing for the command, which lists private znodes: send the header \
+             `Authorization: digest USER:PASSWORD` for an administrator, or set \
+             pinfold.adminTrustsLocalCallers=true if no proxy runs on the server's machine",
         ),
         AccessError::NotAuthenticated => (StatusCode::UNAUTHORIZED, "Not authenticated"),
         AccessError::NotAuthorized => (

@@ -68,8 +68,9 @@ pub struct Credentials {
     /// (`ensembleAuthName`, comma-separated). `None`, the default, accepts any name.
     pub ensemble_names: Option<BTreeSet<String>>,
     /// Whether a caller on the same machine may run admin commands and read all metrics without
-    /// credentials (`pinfold.adminTrustsLocalCallers`). Defaults to `true`.
-    pub admin_trusts_local_callers: bool,
+    /// credentials (`pinfold.adminTrustsLocalCallers`). With `None`, the default, it may, except
+    /// for the commands that list znodes on a server that has an administrator.
+    pub admin_trusts_local_callers: Option<bool>,
     /// Whether the admin server offers the web console (`pinfold.console`). Defaults to `true`.
     pub console: bool,
     /// Whether identities other than administrators may use the console from any machine
@@ -82,7 +83,7 @@ impl Default for Credentials {
         Credentials {
             digest: DigestAlgorithm::default(),
             ensemble_names: None,
-            admin_trusts_local_callers: true,
+            admin_trusts_local_callers: None,
             console: true,
             console_team_login: false,
         }
@@ -114,7 +115,7 @@ impl Credentials {
                 self.ensemble_names = Some(names.collect());
             }
             "pinfold.adminTrustsLocalCallers" => {
-                self.admin_trusts_local_callers = setting.strict_bool()?;
+                self.admin_trusts_local_callers = Some(setting.strict_bool()?);
             }
             "pinfold.console" => self.console = setting.strict_bool()?,
             "pinfold.consoleTeamLogin" => self.console_team_login = setting.strict_bool()?,

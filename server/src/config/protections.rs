@@ -7,7 +7,7 @@ use crate::config::Config;
 use crate::config::setting::Setting;
 use crate::error::ServerError;
 
-/// The settings that keep out strangers, each with its default.
+/// The settings that keep out strangers, each with the value that turns it off.
 const PROTECTIONS: [(&str, bool); 4] = [
     ("sessionRequireClientSASLAuth", false),
     ("enforce.auth.enabled", false),
@@ -25,12 +25,12 @@ impl Config {
     /// # Errors
     ///
     /// Returns [`ServerError::Setting`] if a key resembles a protection that is not set, unless it
-    /// only repeats the default.
+    /// turns that protection off.
     pub(crate) fn reject_misspelt_protections(&self) -> Result<(), ServerError> {
         let unset = PROTECTIONS.into_iter().filter(|(name, _)| self.origins.place(name).is_none());
-        for (name, default) in unset {
+        for (name, off) in unset {
             let is_misspelt =
-                |setting: &Setting| resembles(setting.key, name) && !means(setting, default);
+                |setting: &Setting| resembles(setting.key, name) && !means(setting, off);
             if let Some(setting) = self.origins.ignored().find(is_misspelt) {
                 let reason = format!("unknown setting; write {name}, or remove it");
                 return Err(setting.invalid(&reason));

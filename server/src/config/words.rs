@@ -2,11 +2,16 @@
 
 use std::collections::BTreeSet;
 
+use crate::config::Config;
 use crate::config::setting::Setting;
+
+const WHITELIST: &str = "4lw.commands.whitelist";
 
 /// The word that transfers leadership. It is not covered by `*` and must be listed explicitly.
 const HAND: &str = "hand";
 const WILDCARD: &str = "*";
+/// The words that list znodes regardless of their ACLs.
+const PATH_WORDS: [&str; 3] = ["dump", "wchc", "wchp"];
 
 /// The four-letter words that the server executes (`4lw.commands.whitelist`).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,7 +42,7 @@ impl Words {
 
     /// Applies `4lw.commands.whitelist`. Returns `false` for any other setting.
     pub(crate) fn set(&mut self, setting: &Setting) -> bool {
-        if setting.name() != "4lw.commands.whitelist" {
+        if setting.name() != WHITELIST {
             return false;
         }
         let words = setting.value.split(',').map(|word| word.trim().to_owned());
@@ -45,5 +50,18 @@ impl Words {
         let is_all = words.contains(WILDCARD) && !words.contains(HAND);
         *self = if is_all { Words::All } else { Words::Some(words) };
         true
+    }
+}
+
+impl Config {
+    /// Returns `true` if the whitelist allows `word`.
+    ///
+    /// A word carries no credentials. If clients must authenticate, the default whitelist therefore
+    /// omits the words that list znodes.
+    pub(crate) fn allows_word(&self, word: &str) -> bool {
+        let is_default =
+            self.four_letter_words == Words::All && self.origins.place(WHITELIST).is_none();
+        let is_private = PATH_WORDS.contains(&word) && self.sasl.enforced_schemes().is_some();
+        self.four_letter_words.contain(word) && !(is_default && is_private)
     }
 }

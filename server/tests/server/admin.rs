@@ -1,6 +1,8 @@
 //! Tests of the admin server, the Prometheus endpoint and the audit log, including access control.
 
+mod console_login;
 mod metrics;
+mod private_paths;
 mod readiness;
 
 use std::io::Write as _;

@@ -398,9 +398,10 @@ const ADMIN: &[SettingDoc] = settings! {
     /// The minimum time between two `snapshot` commands, and between two `restore` commands.
     "admin.rateLimiterIntervalInMS" = "300000" in "ms";
     /// Whether a caller on the same machine may run admin commands and read all metrics without
-    /// credentials. Set it to `false` behind a reverse proxy, which makes every caller look local.
-    /// `snapshot`, `restore` and the console always need credentials.
-    "pinfold.adminTrustsLocalCallers" = "true";
+    /// credentials. If unset, it may, except for `dump`, `watches` and `watches_by_path` on a
+    /// server that has an administrator. Set it to `false` behind a reverse proxy, which makes
+    /// every caller look local. `snapshot`, `restore` and the console always need credentials.
+    "pinfold.adminTrustsLocalCallers";
     /// Whether the admin server offers the web console.
     "pinfold.console" = "true";
     /// Whether every identity that the server knows may log in to the console from any machine, to

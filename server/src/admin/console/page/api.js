@@ -10,6 +10,8 @@ const MAX_RELOAD_MS = 1000;
 const MAX_REQUEST_MS = 20_000;
 /** Consoles under different path prefixes share one `sessionStorage`. */
 const STORAGE_KEY = `login ${import.meta.url}`;
+/** The header that carries the login. A proxy may need `Authorization` for a login of its own. */
+const LOGIN_HEADER = "X-Pinfold-Authorization";
 
 // A password that the user enters is only kept in memory, so it is gone after a reload.
 let authorization = null;
@@ -39,7 +41,7 @@ export async function logIn(credentials) {
   }
   // A header holds one byte for each character, so the credentials are encoded as UTF-8 first.
   const encoded = String.fromCharCode(...new TextEncoder().encode(credentials ?? ""));
-  const headers = { Authorization: credentials === null ? "x509" : `digest ${encoded}` };
+  const headers = { [LOGIN_HEADER]: credentials === null ? "x509" : `digest ${encoded}` };
   const identity = await identify({}, { headers });
   if (!identity) {
     const reason =
@@ -47,7 +49,7 @@ export async function logIn(credentials) {
     throw new Error(`${reason}, or this user has no access to the console.`);
   }
   logOut();
-  [authorization, user] = [headers.Authorization, identity];
+  [authorization, user] = [headers[LOGIN_HEADER], identity];
 }
 
 /** Calls `use` with `sessionStorage`. A browser that blocks cookies also blocks that storage. */
@@ -95,7 +97,7 @@ export function logOut() {
 
 /** Sends a request. If the server rejects it, the error has the HTTP `status`. */
 async function request(path, { signal, ...options } = {}) {
-  const headers = authorization === null ? {} : { Authorization: authorization };
+  const headers = authorization === null ? {} : { [LOGIN_HEADER]: authorization };
   const url = new URL(`api/${path}`, import.meta.url);
   const timeout = AbortSignal.timeout(MAX_REQUEST_MS);
   const unanswered = () => {
