@@ -102,6 +102,7 @@ impl PendingRequest {
             extension: self.extension,
             lost_connections: self.lost_connections + 1,
             outlives_session: self.outlives_session,
+            ignores_chroot: self.ignores_chroot,
             ..Call::new(request, self.completion)
         })
     }

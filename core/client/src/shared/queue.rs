@@ -32,7 +32,7 @@ pub(crate) struct Call {
     pub(crate) outlives_session: bool,
     /// Whether the call was made in an earlier session.
     pub(crate) has_moved: bool,
-    /// Whether the path of this write is sent without the chroot.
+    /// Whether the request's paths are sent without the chroot.
     pub(crate) ignores_chroot: bool,
 }
 
