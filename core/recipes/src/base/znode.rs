@@ -7,7 +7,7 @@ use bytes::Bytes;
 use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::internal::ensure_chroot;
-use pinfold_client::{Acl, Client, CreateMode, Created, Error, ErrorCode, MultiOp, Stat};
+use pinfold_client::{Acl, Client, CreateMode, Created, Error, ErrorCode, MultiOp, Perms, Stat};
 
 use crate::base::bulk::window;
 use crate::base::session::invalid_argument;
@@ -135,8 +135,19 @@ pub(crate) async fn copyable_acl(client: &Client, path: &str) -> Result<Option<V
 }
 
 /// Returns `false` if the server has masked a password hash in `acl`.
-pub(crate) fn is_copyable(acl: &[Acl]) -> bool {
+pub fn is_copyable(acl: &[Acl]) -> bool {
     !acl.iter().any(|entry| entry.id.scheme == "digest" && entry.id.id.ends_with(":x"))
+}
+
+/// Returns `true` if `acl` lets everyone use a znode, so that an open one exposes nothing more.
+pub(crate) fn is_public(acl: &[Acl]) -> bool {
+    grants_everyone(acl, Perms::ALL & !Perms::ADMIN)
+}
+
+/// Returns `true` if `acl` gives `world:anyone` all of the `wanted` permissions.
+pub(crate) fn grants_everyone(acl: &[Acl], wanted: i32) -> bool {
+    let public = acl.iter().filter(|entry| entry.id.scheme == "world");
+    public.fold(0, |perms, entry| perms | entry.perms) & wanted == wanted
 }
 
 /// Deletes the znode at `path`, but only if its czxid equals `czxid`. We compare the czxid because

@@ -1,5 +1,8 @@
 //! Tests that a default ACL keeps another identity out of everything that the recipes create.
 
+mod inheritance;
+mod new_queue;
+
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -34,55 +37,62 @@ async fn entry_for(server: &Server, user: &str) -> Acl {
     client.get_acl(&path).await.unwrap().0.remove(0)
 }
 
-async fn use_synchronization_recipes(client: &Client) -> Handles {
+async fn use_synchronization_recipes(client: &Client, parent: &str) -> Handles {
+    let at = |name: &str| format!("{parent}/{name}");
     let data = Bytes::new;
     let own = || client.clone();
-    let hold = Lock::new(own(), "/team/lock").acquire(data()).await.unwrap();
-    let fenced =
-        MultiOp::create("/team/fenced", "", CreateMode::Persistent, &Acl::client_default());
+    let hold = Lock::new(own(), &at("lock")).acquire(data()).await.unwrap();
+    let fenced = MultiOp::create(at("fenced"), "", CreateMode::Persistent, &Acl::client_default());
     hold.write(vec![fenced]).await.unwrap();
-    Barrier::new(own(), "/team/barrier").set().await.unwrap();
-    let removable = Lock::new(own(), "/team/orders/1").remove_when_empty(true);
-    let ranked = LeaderElection::new(own(), "/team/ranked").with_priority(3);
+    Barrier::new(own(), &at("barrier")).set().await.unwrap();
+    let removable = Lock::new(own(), &at("orders/1")).remove_when_empty(true);
+    let ranked = LeaderElection::new(own(), &at("ranked")).with_priority(3);
     vec![
         Box::new(hold),
         Box::new(removable.acquire(data()).await.unwrap()),
-        Box::new(ReadWriteLock::new(own(), "/team/shared").read(data()).await.unwrap()),
-        Box::new(Semaphore::new(own(), "/team/semaphore", 2).acquire(data()).await.unwrap()),
-        Box::new(LeaderElection::new(own(), "/team/election").campaign(data()).await.unwrap()),
+        Box::new(ReadWriteLock::new(own(), &at("shared")).read(data()).await.unwrap()),
+        Box::new(Semaphore::new(own(), &at("semaphore"), 2).acquire(data()).await.unwrap()),
+        Box::new(LeaderElection::new(own(), &at("election")).campaign(data()).await.unwrap()),
         Box::new(ranked.campaign(data()).await.unwrap()),
-        Box::new(DoubleBarrier::new(own(), "/team/round", 1).enter().await.unwrap()),
+        Box::new(DoubleBarrier::new(own(), &at("round"), 1).enter().await.unwrap()),
     ]
 }
 
-async fn use_data_recipes(client: &Client) -> Handles {
+async fn use_data_recipes(client: &Client, parent: &str) -> Handles {
+    let at = |name: &str| format!("{parent}/{name}");
     let own = || client.clone();
-    let counter = Counter::new(own(), "/team/counter");
+    let counter = Counter::new(own(), &at("counter"));
     counter.add(1).await.unwrap();
-    let member = Group::new(own(), "/team/group").join("m", Bytes::new(), 1).await.unwrap();
+    let member = Group::new(own(), &at("group")).join("m", Bytes::new(), 1).await.unwrap();
     let items = ["item".to_owned()];
-    let partitioner = Partitioner::start(client, "/team/shards", "m", items, 1).await.unwrap();
+    let partitioner = Partitioner::start(client, &at("shards"), "m", items, 1).await.unwrap();
     partitioner.next().await.unwrap();
-    let node = PersistentNode::start(client, "/team/nodes/n", "", NodeMode::Ephemeral).unwrap();
+    let node = PersistentNode::start(client, &at("nodes/n"), "", NodeMode::Ephemeral).unwrap();
     node.next().await.unwrap();
-    let queue = Queue::new(own(), "/team/queue");
+    let queue = Queue::new(own(), &at("queue"));
     queue.put_many(vec![Bytes::new(); 2]).await.unwrap();
     queue.put_back(queue.take().await.unwrap()).await.unwrap();
-    PriorityQueue::new(own(), "/team/priorities").put("", 1).await.unwrap();
-    let locking = LockingQueue::new(own(), "/team/locking");
+    PriorityQueue::new(own(), &at("priorities")).put("", 1).await.unwrap();
+    let locking = LockingQueue::new(own(), &at("locking"));
     locking.put("").await.unwrap();
     let consumption = locking.consume().await.unwrap();
-    ensure_path(client, "/team/tree/a/b").await.unwrap();
-    advance_sequences(client, &[("/team/tree".to_owned(), 3)]).await.unwrap();
-    copy_tree(client, "/team/tree", "/team/copies/tree").await.unwrap();
+    ensure_path(client, &at("tree/a/b")).await.unwrap();
+    advance_sequences(client, &[(at("tree"), 3)]).await.unwrap();
+    copy_tree(client, &at("tree"), &at("copies/tree")).await.unwrap();
     vec![Box::new((counter, member, partitioner, node, queue, consumption))]
 }
 
 /// Moves jobs through every state. The submitter, master and worker have different identities.
-async fn use_job_recipes(submitter: &Client, master: &Client, worker: &Client) -> Handles {
-    let queue = TaskQueue::new(submitter.clone(), "/team/jobs");
-    let master = start_master(master, "/team/jobs", "m").await;
-    let assigned = start_worker(worker, "/team/jobs", "w", 1).await;
+async fn use_job_recipes(
+    submitter: &Client,
+    master: &Client,
+    worker: &Client,
+    parent: &str,
+) -> Handles {
+    let at = |name: &str| format!("{parent}/{name}");
+    let queue = TaskQueue::new(submitter.clone(), &at("jobs"));
+    let master = start_master(master, &at("jobs"), "m").await;
+    let assigned = start_worker(worker, &at("jobs"), "w", 1).await;
     let submit = |options| queue.submit_with(Bytes::new(), options);
     let keyed = TaskOptions::new().key("key");
     let limit = KeyLimit { key: "api".into(), max_running: 0, max_starts: 9, period_ms: 3_600_000 };
@@ -96,14 +106,14 @@ async fn use_job_recipes(submitter: &Client, master: &Client, worker: &Client) -
     queue.progress(&replayed).next().await.unwrap().unwrap();
     let delayed = TaskOptions::new().delay(Duration::from_secs(3_600));
     assert!(queue.cancel(&submit(delayed).await.unwrap(), "unneeded").await.unwrap());
-    let schedules = Schedules::new(submitter.clone(), "/team/jobs");
+    let schedules = Schedules::new(submitter.clone(), &at("jobs"));
     schedules.add(&ScheduleDefinition::every("hourly", Duration::from_secs(3_600))).await.unwrap();
     schedules.run("hourly").await.unwrap();
     queue.metrics().await.unwrap();
     queue.pause_worker("w").await.unwrap();
     queue.pause().await.unwrap();
 
-    let claims = TaskQueue::new(worker.clone(), "/team/claims");
+    let claims = TaskQueue::new(worker.clone(), &at("claims"));
     claims.submit_many(vec![Bytes::new(); 2]).await.unwrap();
     claims.claim("c").await.unwrap().complete(Bytes::new()).await.unwrap();
     claims.claim("c").await.unwrap().release().await.unwrap();
@@ -147,9 +157,9 @@ async fn no_recipe_creates_a_znode_that_another_identity_can_access() {
     let mut seen = app.add_watch("/team", AddWatchMode::PersistentRecursive).await.unwrap();
 
     let _handles = (
-        use_synchronization_recipes(&app).await,
-        use_data_recipes(&app).await,
-        use_job_recipes(&app, &master, &worker).await,
+        use_synchronization_recipes(&app, "/team").await,
+        use_data_recipes(&app, "/team").await,
+        use_job_recipes(&app, &master, &worker, "/team").await,
     );
 
     app.create("/team/open", "", CreateMode::Persistent, &Acl::open_unsafe()).await.unwrap();
@@ -195,7 +205,7 @@ async fn clients_without_a_default_acl_give_every_znode_the_acl_of_the_queue() {
     let outsider = connect(&server, "outsider", Acl::open_unsafe()).await;
     let mut leaked = outsider.add_watch("/team", AddWatchMode::PersistentRecursive).await.unwrap();
 
-    let _handles = use_job_recipes(app, &clients[1], &clients[2]).await;
+    let _handles = use_job_recipes(app, &clients[1], &clients[2], "/team").await;
 
     // The first event that the outsider receives must be that of this open znode.
     app.create("/team/jobs/own", "", CreateMode::Persistent, &Acl::open_unsafe()).await.unwrap();
@@ -229,9 +239,10 @@ async fn client_that_cannot_inherit_a_private_acl_is_refused() {
     for (perms, below, reason) in [
         (Perms::ALL & !Perms::ADMIN, "", "may not copy"),
         (Perms::ALL & !Perms::WRITE, "", "would not let the client use"),
-        (Perms::ALL, "/jobs", "a new root"),
+        (Perms::ALL & !Perms::ADMIN, "/new/jobs", "may not copy"),
+        (Perms::ALL & !Perms::WRITE, "/new/jobs", "would not let the client use"),
     ] {
-        let path = format!("/{perms}");
+        let path = format!("/{perms}-{}", below.len());
         let acl = [owner.clone(), Acl { perms, ..web.clone() }];
         operator.create(&path, "", CreateMode::Persistent, &acl).await.unwrap();
         let queue = TaskQueue::new(client.clone(), &format!("{path}{below}"));

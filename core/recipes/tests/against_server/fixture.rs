@@ -79,6 +79,12 @@ pub(crate) async fn connect(hosts: &str) -> Client {
     Client::connect(Options::new(hosts)).await.expect("failed to connect")
 }
 
+/// Connects as a user with a password, and without a default ACL.
+pub(crate) async fn log_in(hosts: &str, user: &str) -> Client {
+    let auth = vec![("digest".to_owned(), Bytes::from(format!("{user}:secret")))];
+    Client::connect(Options { auth, ..Options::new(hosts) }).await.expect("failed to connect")
+}
+
 /// Connects a client for a test that waits for its session timeout.
 pub(crate) async fn connect_with_short_session(hosts: &str) -> Client {
     let mut options = Options::new(hosts);

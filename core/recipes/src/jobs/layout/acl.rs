@@ -1,30 +1,35 @@
 //! Gives the znodes of a queue the queue's ACL, unless the client has a default ACL.
 //!
-//! The queue's ACL is that of `<root>/tasks`, or that of the root until `tasks` exists. A server
-//! sends no event when an ACL changes, so a client that creates znodes reads the ACL again once its
-//! copy is older than [`QUEUE_ACL_LIFETIME`]. To keep that read off a job's path, workers,
+//! The queue's ACL is that of `<root>/tasks`, or that of the root until `tasks` exists. While
+//! the root is missing, its nearest ancestor stands in for it. The creates name that ACL, because
+//! Apache ZooKeeper lets no znode inherit one.
+//!
+//! A server sends no event when an ACL changes, so a client that creates znodes reads the ACL again
+//! once its copy is older than [`QUEUE_ACL_LIFETIME`]. To keep that read off a job's path, workers,
 //! leading masters and recent submitters renew their copy before it expires.
 //!
 //! A client that cannot copy the ACL of a private queue gets no [`Creator`], because its znodes
 //! would be open to everyone. Only the outcomes that a worker already owes are still stored.
 
+mod model;
+mod verdict;
+
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::{BoxFuture, OptionFuture, Shared, WeakShared, join};
-use pinfold_client::ErrorCode::{BadVersion, ConnectionLoss, InvalidAcl, NoAuth, ThrottledOp};
+use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::internal::{InheritedAcl, has_default_acl};
-use pinfold_client::{Acl, Client, Error, MultiOp, Outcome, Perms};
+use pinfold_client::{Client, Error};
 use pinfold_system::internal::lock;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use self::model::{Found, Model, read_ancestor, read_own};
+use self::verdict::AclVerdict;
 use super::{Creator, Layout};
-use crate::base::session::{ErrorClass, classify};
-use crate::base::znode::{is_copyable, parent};
 
 /// How long a client creates znodes with its copy of a queue's ACL before it reads the ACL again.
 pub const QUEUE_ACL_LIFETIME: Duration = Duration::from_secs(3);
@@ -38,8 +43,8 @@ const RENEWAL_AGE: Duration = Duration::from_secs(2);
 pub(super) struct QueueAcl {
     inherited: Arc<InheritedAcl>,
     state: Mutex<AclState>,
-    /// The reason why new znodes would be more open than the queue, if they would.
-    exposure: watch::Sender<Option<&'static str>>,
+    /// The message of the refusal, if new znodes would be more open than the queue.
+    exposure: watch::Sender<Option<String>>,
 }
 
 /// A read of the ACL. Its error comes with the session in which it occurred.
@@ -53,26 +58,8 @@ struct AclState {
     read: Option<WeakShared<Read>>,
     /// The last ACL that has been checked with the server, and the verdict.
     checked: Option<(Found, AclVerdict)>,
-}
-
-/// The result of reading an ACL.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Found {
-    Acl(Vec<Acl>),
-    /// The client may not read the ACL, or may not see its password hashes.
-    Hidden,
-    /// The client may not see the ACL's password hashes, but everyone may use the znode.
-    Public,
-    Missing,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum AclVerdict {
-    Inherit,
-    /// The client's default is no more open than the queue, or the client cannot create znodes.
-    Default,
-    /// The client's default exposes its znodes, for the given reason.
-    Exposed(&'static str),
+    /// Whether the last read found no root.
+    is_root_missing: bool,
 }
 
 impl Layout {
@@ -114,11 +101,7 @@ impl Layout {
         if self.is_for_outcome {
             return None;
         }
-        let reason = (*self.acl.exposure.borrow())?;
-        let message = format!(
-            "the znodes that this client creates in the queue would be open to everyone, because \
-             {reason}, or set default_acl (PINFOLD_DEFAULT_ACL)"
-        );
+        let message = self.acl.exposure.borrow().clone()?;
         Some(Error::new(NoAuth, message).with_path(self.root()))
     }
 
@@ -131,7 +114,7 @@ impl Layout {
     /// Returns the creator for a pause or a limit, which uses the queue's ACL even if the client
     /// has a default ACL. A pause that the masters and workers cannot read would have no effect.
     pub(crate) async fn control_creator(&self, client: &Client) -> Result<Creator, Error> {
-        match self.find_acl(client).await? {
+        match self.find_own_acl(client).await? {
             (_, Found::Acl(acl)) => Ok(Creator::with_acl(&acl)),
             _ => self.creator(client).await,
         }
@@ -226,10 +209,10 @@ impl Layout {
         });
         let verdict = match &known {
             Some((_, verdict)) => Some(*verdict),
-            None => self.check(client, &model, &found).await?,
+            None => verdict::check(client, &model, &found, self.root()).await?,
         };
         let exposure = match verdict {
-            Some(AclVerdict::Exposed(reason)) => Some(reason),
+            Some(AclVerdict::Exposed(obstacle)) => Some(obstacle.explain(&model)),
             _ => None,
         };
         if exposure.is_none() {
@@ -239,131 +222,45 @@ impl Layout {
                 _ => &client.options().default_acl,
             });
         }
-        self.acl.exposure.send_if_modified(|known| std::mem::replace(known, exposure) != exposure);
+        self.acl.exposure.send_if_modified(|known| std::mem::replace(known, exposure) != *known);
 
         let mut state = self.state();
+        state.is_root_missing = matches!(model, Model::Ancestor(_));
         // Another client can create the queue at any moment.
-        state.read_at = (found != Found::Missing).then(Instant::now);
+        state.read_at = (!state.is_root_missing).then(Instant::now);
         state.checked = verdict.map(|verdict| (found, verdict));
         Ok(())
     }
 
     /// Returns the znode that has the queue's ACL, and that ACL.
-    async fn find_acl(&self, client: &Client) -> Result<(String, Found), Error> {
+    async fn find_acl(&self, client: &Client) -> Result<(Model, Found), Error> {
+        let read = || read_ancestor(client, &self.root);
+        // If the root was missing, the ancestors are read in the same round trip.
+        let of_ancestor = OptionFuture::from(self.state().is_root_missing.then(read));
+        let (own, of_ancestor) = join(self.find_own_acl(client), of_ancestor).await;
+        match (own?, of_ancestor) {
+            ((_, Found::Missing), Some(of_ancestor)) => of_ancestor,
+            ((_, Found::Missing), None) => read().await,
+            ((path, found), _) => Ok((Model::Own(path), found)),
+        }
+    }
+
+    /// Returns the path and the ACL of `tasks`, or those of the root if `tasks` is missing.
+    async fn find_own_acl(&self, client: &Client) -> Result<(String, Found), Error> {
+        let jobs = self.jobs();
         // Until the queue is known to exist, the root's ACL is read in the same round trip.
-        let may_be_new = matches!(self.state().checked, None | Some((Found::Missing, _)));
-        let of_root = OptionFuture::from(may_be_new.then(|| read(client, self.root())));
-        let (of_jobs, of_root) = join(read(client, &self.jobs()), of_root).await;
-        Ok(match of_jobs? {
-            Found::Missing => match of_root {
-                Some(found) => (self.root().to_owned(), found?),
-                None => (self.root().to_owned(), read(client, self.root()).await?),
-            },
-            found => (self.jobs(), found),
-        })
-    }
-
-    /// Decides whether the client can inherit the ACL of the znode `model`. Returns `None` if the
-    /// server cannot tell now, for example because a quota is full.
-    async fn check(
-        &self,
-        client: &Client,
-        model: &str,
-        found: &Found,
-    ) -> Result<Option<AclVerdict>, Error> {
-        let default = &client.options().default_acl;
-        let reason = match found {
-            Found::Missing => return check_ancestors(client, self.root()).await.map(Some),
-            Found::Public => return Ok(Some(AclVerdict::Default)),
-            Found::Acl(acl) if acl == default || acl.is_empty() => {
-                return Ok(Some(AclVerdict::Default));
-            }
-            Found::Acl(acl) => match try_acl(client, model, acl).await? {
-                Some(error) if error.is(BadVersion) => return Ok(Some(AclVerdict::Inherit)),
-                Some(error) if error.is(InvalidAcl) && is_public(acl) => {
-                    return Ok(Some(AclVerdict::Default));
-                }
-                Some(error) if error.is(NoAuth) => {
-                    "the queue's ACL would not let the client use them; grant it cdrwa there"
-                }
-                Some(error) if error.is(InvalidAcl) => {
-                    "the server rejects a copy of the queue's ACL; correct that ACL"
-                }
-                _ => return Ok(None),
-            },
-            Found::Hidden => "the client may not copy the queue's ACL; grant it cdrwa there",
+        let may_be_new = {
+            let state = self.state();
+            state.checked.is_none() || state.is_root_missing
         };
-
-        // The default ACL exposes nothing if the client may not create and use a znode with it.
-        for parent in [model, self.root()] {
-            if !try_acl(client, parent, default).await?.is_some_and(|error| error.is(NoAuth)) {
-                return Ok(Some(AclVerdict::Exposed(reason)));
+        let of_root = OptionFuture::from(may_be_new.then(|| read_own(client, self.root())));
+        let (of_jobs, of_root) = join(read_own(client, &jobs), of_root).await;
+        Ok(match (of_jobs?, of_root) {
+            (Found::Missing, Some(found)) => (self.root().to_owned(), found?),
+            (Found::Missing, None) => {
+                (self.root().to_owned(), read_own(client, self.root()).await?)
             }
-        }
-        Ok(Some(AclVerdict::Default))
-    }
-}
-
-/// Returns `true` if `acl` lets everyone use a znode, so that an open one exposes nothing more.
-fn is_public(acl: &[Acl]) -> bool {
-    let public = acl.iter().filter(|entry| entry.id.scheme == "world");
-    public.fold(Perms::ADMIN, |perms, entry| perms | entry.perms) & Perms::ALL == Perms::ALL
-}
-
-async fn read(client: &Client, path: &str) -> Result<Found, Error> {
-    match client.get_acl(path).await {
-        Ok((acl, _)) if is_copyable(&acl) => Ok(Found::Acl(acl)),
-        Ok((acl, _)) if is_public(&acl) => Ok(Found::Public),
-        Ok(_) => Ok(Found::Hidden),
-        Err(error) if error.is(NoAuth) => Ok(Found::Hidden),
-        Err(error) if error.is(ThrottledOp) => Err(error),
-        // The caller's own request reports an invalid path.
-        Err(error) if classify(&error) == ErrorClass::Rejected => Ok(Found::Missing),
-        Err(error) => Err(error),
-    }
-}
-
-/// Checks whether a new `root` would be open although its nearest ancestor is private.
-async fn check_ancestors(client: &Client, root: &str) -> Result<AclVerdict, Error> {
-    let is_readable = |entry: &Acl| entry.id.scheme == "world" && entry.perms & Perms::READ != 0;
-    let mut path = root;
-    while path != "/" {
-        path = parent(path);
-        match read(client, path).await? {
-            Found::Missing => continue,
-            Found::Acl(acl) if acl.is_empty() || acl.iter().any(is_readable) => break,
-            Found::Public => break,
-            _ => {}
-        }
-        let denial = try_acl(client, path, &client.options().default_acl).await?;
-        if denial.is_some_and(|error| error.is(NoAuth)) {
-            break;
-        }
-        return Ok(AclVerdict::Exposed(
-            "a new root does not inherit the ACL of its parent; create the root with an ACL first",
-        ));
-    }
-    Ok(AclVerdict::Default)
-}
-
-/// Creates and uses a child of `parent` with `acl`, in a multi that is sure to fail, and returns
-/// the rejection. It is `BAD_VERSION` if the server has allowed every operation.
-///
-/// Only the server knows whether the client is a super user, and which entries match it.
-async fn try_acl(client: &Client, parent: &str, acl: &[Acl]) -> Result<Option<Error>, Error> {
-    let probe = format!("{}/acl-probe", parent.trim_end_matches('/'));
-    let child = format!("{probe}/child");
-    let creator = Creator::with_acl(acl);
-    let ops = vec![
-        creator.persistent_op(probe.clone(), Bytes::new()),
-        MultiOp::set(&probe, "", -1),
-        creator.persistent_op(child.clone(), Bytes::new()),
-        MultiOp::delete(&child, -1),
-        MultiOp::check(&probe, i32::MAX),
-    ];
-    match client.multi(ops).await {
-        Err(error) if error.is(ConnectionLoss) => Err(error.with_outcome(Outcome::NotApplied)),
-        Err(error) if classify(&error) != ErrorClass::Rejected => Err(error),
-        outcome => Ok(outcome.err()),
+            (found, _) => (jobs, found),
+        })
     }
 }
