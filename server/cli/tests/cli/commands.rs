@@ -22,6 +22,7 @@ mod screen;
 mod secure_addresses;
 mod shell;
 mod submission;
+mod subtree_acl;
 mod task_limits;
 mod watch;
 mod workflows;

@@ -72,8 +72,8 @@ pub(crate) struct AclArgs {
     /// current ACL is printed.
     #[arg(index = 2, value_delimiter = ',')]
     acl: Vec<String>,
-    /// Sets the ACL of all descendants too. On a task queue that is in use, this takes a few
-    /// seconds longer, so that it also covers the jobs that move meanwhile.
+    /// Sets the ACL of all descendants too, including those that are created meanwhile. On a task
+    /// queue that is in use, this takes a few seconds longer.
     #[arg(short = 'R', requires = "acl")]
     recursive: bool,
     #[command(flatten)]
