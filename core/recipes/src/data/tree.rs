@@ -7,11 +7,14 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Acl, Client, CreateMode, Error, MultiOp, Outcome, Stat};
 
 use crate::base::bulk::{ReplySize, read_all, split_into_batches};
+use crate::base::job_znode::with_fixed_due_time;
 use crate::base::payload::check_payload;
 use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{after_partial_write, invalid_argument};
 use crate::base::turns::in_turn;
-use crate::base::znode::{create_path, create_with_parents, none_if_missing, parent};
+use crate::base::znode::{
+    create_path, create_with_parents, is_copyable, is_public, none_if_missing, parent,
+};
 use crate::data::sequence::{advance_sequences, next_sequence};
 
 /// The maximum number of znodes in one multi.
@@ -103,7 +106,7 @@ async fn delete_subtree(multis: &mut Multis, path: &str) -> Result<(), Error> {
 ///
 /// Missing ancestors of `to` are created. Ephemeral znodes are skipped, and all other znodes are
 /// copied as persistent znodes. Up to 1,000 znodes are copied atomically if they fit into one
-/// request. A larger subtree takes several multis.
+/// request. A larger subtree takes several multis. A delayed job keeps its due time.
 ///
 /// Afterwards, [`advance_sequences`] makes the sequential children of each copy continue with the
 /// numbers of the original. If the session may not create and delete children of a copy, that
@@ -111,8 +114,10 @@ async fn delete_subtree(multis: &mut Multis, path: &str) -> Result<(), Error> {
 ///
 /// # Errors
 /// Returns `NO_NODE` if there is nothing to copy, `NODE_EXISTS` if `to` already exists, and
-/// `INVALID_ARGUMENT` if `to` is inside `from`. Also fails if the server rejects a request, the
-/// connection drops or the session ends. A large copy may then be left incomplete.
+/// `INVALID_ARGUMENT` if `to` is inside `from`. Returns `NO_AUTH` before the first write if the
+/// session lacks the permission `a` on a znode with a `digest` entry, unless everyone has `cdrw`
+/// there. Also fails if the server rejects a request, the connection drops or the session ends. A
+/// large copy may then be left incomplete.
 pub async fn copy_tree(client: &Client, from: &str, to: &str) -> Result<(), Error> {
     if to == from || to.starts_with(&format!("{}/", from.trim_end_matches('/'))) {
         return Err(invalid_argument(format!(
@@ -128,6 +133,7 @@ async fn copy_subtree(multis: &mut Multis, from: &str, to: &str) -> Result<(), E
     let client = &multis.client.clone();
     let paths = subtree(client, from).await?;
     let nodes = read_all(client, paths, |path| read(client, path)).await?;
+    nodes.iter().flatten().try_for_each(Node::reject_masked_acl)?;
     // The root exists if the source does.
     if parent(to) != "/" {
         retry_on_disconnect(client, || create_path(client, parent(to))).await?;
@@ -135,6 +141,7 @@ async fn copy_subtree(multis: &mut Multis, from: &str, to: &str) -> Result<(), E
     let mut creates = Vec::new();
     let mut counters = Vec::new();
     for Node { path, data, acl, sequence } in nodes.into_iter().flatten() {
+        let data = data.map(|data| with_fixed_due_time(&path, &data).unwrap_or(data));
         let path = format!("{to}{}", &path[from.trim_end_matches('/').len()..]);
         if sequence > 0 {
             counters.push((path.clone(), sequence));
@@ -206,6 +213,18 @@ struct Node {
     acl: Vec<Acl>,
     /// The number of the next sequential child.
     sequence: u32,
+}
+
+impl Node {
+    /// Fails if the server has masked a password hash, because that user could not use the copy.
+    fn reject_masked_acl(&self) -> Result<(), Error> {
+        if is_copyable(&self.acl) || is_public(&self.acl) {
+            return Ok(());
+        }
+        let message = "cannot copy the znode's ACL, because the server hides its password hashes \
+                       from this client; grant the client the permission a there";
+        Err(Error::new(NoAuth, message).with_path(&self.path))
+    }
 }
 
 impl ReplySize for Node {

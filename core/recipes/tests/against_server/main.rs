@@ -18,6 +18,7 @@ mod watchdog;
 
 mod data {
     mod cache;
+    mod copies;
     mod counter;
     mod group;
     mod owners;

@@ -11,6 +11,7 @@ mod write;
 
 use clap::{Args, Subcommand};
 use pinfold_client::{Acl, Client, ErrorCode, Stat};
+use pinfold_recipes::internal::is_copyable;
 
 use super::Failure;
 use super::session::{Session, add_path_context, parse_path};
@@ -176,10 +177,9 @@ async fn list_with_stats(
 /// Fails if `acl` contains a masked password hash, because such an ACL cannot be copied. The server
 /// masks the hashes if the client lacks permission to change the ACL.
 pub(super) fn reject_masked_acl(path: &str, acl: &[Acl]) -> Result<(), Failure> {
-    if acl.iter().any(|acl| acl.id.scheme == "digest" && acl.id.id.ends_with(":x")) {
-        let reason = "cannot read the password hashes in its ACL without admin permission";
-        Err(copy::failure_at(path, &format!("{reason}; see --auth")))
-    } else {
-        Ok(())
+    if is_copyable(acl) {
+        return Ok(());
     }
+    let reason = "cannot read the password hashes in its ACL without admin permission";
+    Err(copy::failure_at(path, &format!("{reason}; see --auth")))
 }

@@ -41,7 +41,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
               are skipped, and all copies are persistent. A subtree of up to 1,000 znodes is \
               created atomically if it fits into one request, and a larger subtree in several \
               steps. A crash, an expiry or a lost connection can then leave a partial copy. Delete \
-              that copy before you repeat the call.",
+              that copy before you repeat the call. A delayed job keeps its due time. If a znode's \
+              ACL has a `digest` entry, the client needs the permission `a` there, unless \
+              everyone has `cdrw`. Without it, the call fails with `NO_AUTH` and creates nothing.",
         args: &[PATH, arg("to", Kind::Path, "The absolute path of the destination.")],
         result: "done",
         errors: &["INVALID_ARGUMENT", "NODE_EXISTS", "NO_AUTH", "NO_NODE"],

@@ -6,6 +6,8 @@ use std::hash::{Hash, Hasher};
 
 use smol_str::SmolStr;
 
+use crate::base::job_znode::job_digits;
+
 /// The ID of a job, which is `t-` followed by a sequence number from the server.
 ///
 /// A job keeps its ID in every state. Within one queue, IDs sort in order of submission.
@@ -20,9 +22,7 @@ pub struct JobId {
 impl JobId {
     /// Parses a job ID. Returns `None` unless `name` is `t-` followed by digits.
     pub fn parse(name: &str) -> Option<JobId> {
-        let digits = name.strip_prefix("t-")?;
-        let is_valid = !digits.is_empty() && digits.bytes().all(|b| b.is_ascii_digit());
-        is_valid.then(|| JobId { prefix: pack(digits), name: name.into() })
+        job_digits(name).map(|digits| JobId { prefix: pack(digits), name: name.into() })
     }
 
     /// Returns the ID that the server gives to the job with this number.

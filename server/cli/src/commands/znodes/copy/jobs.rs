@@ -3,8 +3,7 @@
 //! A delay counts from the creation of the job's znode, and a worker records its starts as zxids.
 //! The client protocol can copy neither.
 
-use pinfold_recipes::JobId;
-use serde_json::{Map, Value};
+use pinfold_recipes::internal::{is_job, with_fixed_due_time};
 
 use super::{Tree, Znode, text};
 
@@ -13,27 +12,13 @@ const MAX_NAMED: usize = 5;
 const REMEDY: &str = "to keep jobs exactly, use `pinfold backup` and `pinfold restore`, or \
                       `pinfold import --zookeeper`";
 
-/// Returns the header and the rest of the data, if the znode at `path` is a job.
-fn job_record<'a>(path: &str, znode: &'a Znode) -> Option<(Map<String, Value>, &'a [u8])> {
-    JobId::parse(path.rsplit('/').next()?)?;
-    let data = znode.data.as_ref()?;
-    let line = data.split(|byte| *byte == b'\n').next()?;
-    let header: Map<String, Value> = serde_json::from_slice(line).ok()?;
-    // Every job has this field, which distinguishes a job from another program's data.
-    header.contains_key("attempt").then(|| (header, &data[line.len()..]))
-}
-
 /// Makes each delayed job in `tree` wait for the point in time that its header also has.
 ///
 /// The remaining time would differ in each pass, so `follow` could never find the copy equal.
 pub(in crate::commands) fn keep_due_times(tree: &mut Tree) {
     for (path, znode) in tree {
-        if path.rsplit('/').nth(1) == Some("tasks")
-            && let Some((mut header, rest)) = job_record(path, znode)
-            && header.contains_key("not_before")
-            && header.remove("delay").is_some()
-        {
-            znode.data = Some([Value::from(header).to_string().as_bytes(), rest].concat().into());
+        if let Some(data) = znode.data.as_ref().and_then(|data| with_fixed_due_time(path, data)) {
+            znode.data = Some(data);
         }
     }
 }
@@ -56,7 +41,8 @@ impl ChangedJobs {
 
     /// Records the znode at `path` if it is a job that the copy changes.
     pub(in crate::commands) fn add(&mut self, path: &str, znode: &Znode) {
-        if path.rsplit('/').nth(2) != Some("assign") || job_record(path, znode).is_none() {
+        let data = znode.data.as_deref().unwrap_or_default();
+        if path.rsplit('/').nth(2) != Some("assign") || !is_job(path, data) {
             return;
         }
         self.count += 1;
