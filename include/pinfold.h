@@ -5047,7 +5047,10 @@ pinfold_status_t pinfold_tree_delete_async(pinfold_client_t *client,
  * not exist, and its missing parents are created. Ephemeral znodes are skipped, and all copies
  * are persistent. A subtree of up to 1,000 znodes is created atomically if it fits into one
  * request, and a larger subtree in several steps. A crash, an expiry or a lost connection can
- * then leave a partial copy. Delete that copy before you repeat the call.
+ * then leave a partial copy. Delete that copy before you repeat the call. A delayed job keeps its
+ * due time. If a znode's ACL has a `digest` entry, the client needs the permission `a` there,
+ * unless everyone has `cdrw`. Without it, the call fails with `PINFOLD_ERR_NO_AUTH` and creates
+ * nothing.
  *
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
  * - `to`: The absolute path of the destination.

@@ -59,8 +59,10 @@ export function deleteTree(client: Client, path: string, options?: WaitOptions):
  * not exist, and its missing parents are created. Ephemeral znodes are skipped, and all copies are
  * persistent. A subtree of up to 1,000 znodes is created atomically if it fits into one request,
  * and a larger subtree in several steps. A crash, an expiry or a lost connection can then leave a
- * partial copy. Delete that copy before you repeat the call. Can reject with `NODE_EXISTS`,
- * `NO_AUTH` or `NO_NODE`.
+ * partial copy. Delete that copy before you repeat the call. A delayed job keeps its due time. If a
+ * znode's ACL has a `digest` entry, the client needs the permission `a` there, unless everyone has
+ * `cdrw`. Without it, the call fails with `NO_AUTH` and creates nothing. Can reject with
+ * `NODE_EXISTS` or `NO_NODE`.
  *
  * @param path The absolute path of the znode. The client prepends its chroot, if it has one.
  * @param to The absolute path of the destination.
