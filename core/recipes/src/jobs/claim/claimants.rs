@@ -20,6 +20,7 @@ use crate::jobs::claim::claim::Claim;
 use crate::jobs::claim::dispatcher::{ClaimRequest, Dispatcher};
 use crate::jobs::claim::orphans::reclaim_orphans;
 use crate::jobs::layout::Layout;
+use crate::jobs::master::backlog::AbilitySet;
 use crate::jobs::record::WorkerHead;
 
 type Slot = Arc<OnceCell<Arc<Registration>>>;
@@ -56,7 +57,7 @@ impl Claimants {
             let registration = self.registration(&slot, worker, abilities).await?;
             let (reply, response) = oneshot::channel();
             let name = worker.to_owned();
-            let abilities = abilities.to_vec();
+            let abilities = AbilitySet::new(abilities);
             let request = ClaimRequest { worker: name, abilities, registration, reply };
             // The channels to the dispatcher only close when the runtime shuts down.
             let closed = || session_ended_error(SessionState::Closed);

@@ -30,7 +30,9 @@ use crate::jobs::claim::policy::ClaimPolicy;
 use crate::jobs::layout::identity::is_generated;
 use crate::jobs::layout::{Creator, Layout, QueueNode};
 use crate::jobs::master::backlog::hidden::HiddenJobs;
-use crate::jobs::master::backlog::{AbilitySets, Backlog, Expired, PROMOTION_INTERVAL, Ready};
+use crate::jobs::master::backlog::{
+    AbilitySet, AbilitySets, Backlog, Expired, PROMOTION_INTERVAL, Ready,
+};
 use crate::jobs::master::graph::Graph;
 use crate::jobs::master::requests::decode_job;
 use crate::jobs::master::step::StepRunner;
@@ -65,7 +67,7 @@ const MAX_SPREAD: usize = 64;
 #[derive(Debug)]
 pub(super) struct ClaimRequest {
     pub(super) worker: String,
-    pub(super) abilities: Vec<String>,
+    pub(super) abilities: AbilitySet,
     pub(super) registration: Arc<Registration>,
     /// Receives the claim, or `None` if the worker must register again. If the receiver has been
     /// dropped, the job is returned to the queue.
@@ -269,7 +271,7 @@ impl Dispatcher {
                 *is_checked = true;
             }
             if let Some(failing) = self.policy.unpublished_failing(worker, now) {
-                let abilities = abilities.clone();
+                let abilities = abilities.to_vec();
                 let head = WorkerHead { failing, ..WorkerHead::for_claims(abilities) };
                 none_if_unreadable(registration.write(encode(&head, b"")).await)?;
                 self.policy.on_published(worker, failing);

@@ -12,7 +12,7 @@ use pinfold_system::internal::lock;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
-use crate::jobs::master::backlog::{Backlog, Ready, Selection};
+use crate::jobs::master::backlog::{AbilitySet, Backlog, Ready, Selection};
 use crate::jobs::model::isolation::{ISOLATION_PATIENCE, JobKind, Suspects, Suspicion};
 use crate::jobs::model::placement::{Health, RECONSIDER_INTERVAL, Throttle, acceptable};
 use crate::jobs::record::{JobHead, JobId, WorkerHead};
@@ -192,7 +192,7 @@ impl ClaimPolicy {
         &mut self,
         backlog: &mut Backlog,
         worker: &str,
-        abilities: &[String],
+        abilities: &AbilitySet,
         skip: usize,
         now: Instant,
     ) -> Option<Ready> {

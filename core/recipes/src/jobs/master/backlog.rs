@@ -8,6 +8,7 @@
 //! Apart from its listings, the backlog performs no I/O. Its owner reads the jobs and passes
 //! them in.
 
+mod abilities;
 mod blocked;
 mod cache;
 pub(crate) mod hidden;
@@ -32,8 +33,9 @@ use pinfold_client::{Client, Error, ErrorCode};
 use rustc_hash::FxHashMap;
 use tokio::time::Instant;
 
+pub(crate) use self::abilities::{AbilitySet, AbilitySets};
 use self::blocked::BlockedRecords;
-pub(crate) use self::lanes::{AbilitySets, LaneId};
+pub(crate) use self::lanes::LaneId;
 use self::lanes::{LaneIndex, Lanes};
 use self::limits::LimitKeys;
 use self::listed::ListedJobs;
@@ -424,7 +426,7 @@ impl Backlog {
     }
 
     /// Returns the group of the workers that have these abilities, if they are served.
-    pub(crate) fn group_of(&self, abilities: &[String]) -> Option<usize> {
+    pub(crate) fn group_of(&self, abilities: &AbilitySet) -> Option<usize> {
         self.lanes.abilities.iter().position(|served| served == abilities)
     }
 

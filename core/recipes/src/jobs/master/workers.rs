@@ -8,7 +8,7 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use smol_str::SmolStr;
 use tokio::time::Instant;
 
-use crate::jobs::master::backlog::{AbilitySets, Candidate, LaneId, Ready};
+use crate::jobs::master::backlog::{AbilitySet, AbilitySets, Candidate, LaneId, Ready};
 use crate::jobs::master::strategy::{Strategy, WaitingJob, WorkerLoad};
 use crate::jobs::model::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion};
 use crate::jobs::model::offers::Downloads;
@@ -225,13 +225,22 @@ impl Workers {
     /// Groups the workers by their abilities, and returns those of each group.
     pub(crate) fn regroup(&mut self) -> AbilitySets {
         let heads = self.states.values().filter_map(|state| state.head.as_ref());
-        let distinct: BTreeSet<_> = heads.map(|head| &head.abilities).collect();
-        let distinct: Vec<_> = distinct.into_iter().cloned().collect();
-        for WorkerState { head, group, .. } in self.states.values_mut() {
-            let found = head.as_ref().and_then(|head| distinct.binary_search(&head.abilities).ok());
-            *group = found.unwrap_or_default();
+        // Most workers have the same list, which is only sorted once.
+        let lists: BTreeSet<_> = heads.map(|head| &head.abilities).collect();
+        let sets: BTreeMap<_, _> =
+            lists.into_iter().map(|list| (list, AbilitySet::new(list))).collect();
+        let distinct: AbilitySets = sets.values().cloned().collect();
+
+        let in_order = Vec::from_iter(&distinct);
+        let group_of = |state: &WorkerState| {
+            let set = &sets[&state.head.as_ref()?.abilities];
+            in_order.binary_search(&set).ok()
+        };
+        let groups: Vec<_> = self.states.values().map(group_of).collect();
+        for (state, group) in self.states.values_mut().zip(groups) {
+            state.group = group.unwrap_or_default();
         }
-        distinct.into_iter().collect()
+        distinct
     }
 
     /// Returns the workers that may receive `ready`, the record of a candidate that has been due

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use rustc_hash::FxBuildHasher;
 
 use super::Ready;
+use super::abilities::{AbilitySet, AbilitySets};
 use super::lane::Lane;
 use super::queue::{Heads, Queue, QueueId};
 use crate::jobs::model::isolation::JobKind;
@@ -49,8 +50,8 @@ impl LaneKey {
     }
 
     /// Returns `true` if a worker with these abilities may receive the lane's jobs.
-    pub(crate) fn accepts(&self, abilities: &[String]) -> bool {
-        !self.needs_master && self.needs.are_met_by(abilities)
+    pub(crate) fn accepts(&self, abilities: &AbilitySet) -> bool {
+        !self.needs_master && abilities.meets(&self.needs)
     }
 
     /// Returns `true` if the lane's jobs may avoid some workers.
@@ -76,9 +77,6 @@ pub(crate) type LaneId = Arc<LaneKey>;
 /// The position of a lane in [`Lanes`]. It is reused once the lane is empty.
 pub(super) type LaneIndex = usize;
 
-/// The distinct ability lists of a set of workers.
-pub(crate) type AbilitySets = BTreeSet<Vec<String>>;
-
 /// All non-empty lanes.
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
@@ -99,7 +97,7 @@ fn groups_of(lane: &LaneId, abilities: &AbilitySets) -> Vec<usize> {
     abilities.iter().enumerate().filter(|(_, set)| lane.accepts(set)).map(|(at, _)| at).collect()
 }
 
-fn is_runnable<'a>(lane: &LaneId, abilities: impl IntoIterator<Item = &'a Vec<String>>) -> bool {
+fn is_runnable<'a>(lane: &LaneId, abilities: impl IntoIterator<Item = &'a AbilitySet>) -> bool {
     abilities.into_iter().any(|abilities| lane.accepts(abilities))
 }
 

@@ -43,7 +43,7 @@ impl UnknownTasks {
 
         let is_missing = |name: &&str| {
             let ability = task_ability(name);
-            !name.is_empty() && !abilities.iter().any(|list| list.contains(&ability))
+            !name.is_empty() && !abilities.iter().any(|set| set.contains(&ability))
         };
         let names = lanes.keys().map(|lane| lane.needs.task()).filter(is_missing);
         let before = std::mem::replace(&mut self.missing, names.map(str::to_owned).collect());
@@ -61,6 +61,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::jobs::master::backlog::AbilitySet;
     use crate::jobs::master::backlog::lanes::LaneKey;
     use crate::jobs::model::isolation::JobKind;
 
@@ -81,10 +82,10 @@ mod tests {
         }
         let start = Instant::now();
         assert!(unknown.check(&backlog, start).is_empty() && unknown.next_timer().is_none());
-        backlog.serve(&[vec!["add()".to_owned()]].into(), &BTreeSet::new());
+        let [add, late] = ["add()", "late()"].map(|task| AbilitySet::new(&[task.to_owned()]));
+        backlog.serve(&[add.clone()].into(), &BTreeSet::new());
         assert!(unknown.check(&backlog, start).is_empty());
-        backlog
-            .serve(&[vec!["add()".to_owned()], vec!["late()".to_owned()]].into(), &BTreeSet::new());
+        backlog.serve(&[add, late].into(), &BTreeSet::new());
         assert_eq!(unknown.check(&backlog, start + CHECK_INTERVAL), ["typo"]);
         assert!(unknown.check(&backlog, start + 2 * CHECK_INTERVAL).is_empty());
     }

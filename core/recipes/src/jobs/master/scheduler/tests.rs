@@ -9,11 +9,12 @@ mod limits;
 mod old_zookeeper;
 mod order;
 mod questions;
+mod shards;
 
 use bytes::Bytes;
 
 use super::*;
-use crate::jobs::master::backlog::Expired;
+use crate::jobs::master::backlog::{AbilitySet, Expired};
 use crate::jobs::master::strategy::{LeastLoaded, RoundRobin, Strategy, WaitingJob, WorkerLoad};
 use crate::jobs::record::starts::StartRecord;
 use crate::jobs::record::{JobHead, Timeouts};
@@ -648,7 +649,7 @@ fn large_jobs_are_read_at_most_twice() {
     let now = Instant::now();
     let count = 200;
     let mut backlog = Backlog::new(FETCH_WINDOW, READY_BYTES, 0);
-    backlog.serve(&[Vec::new()].into(), &BTreeSet::new());
+    backlog.serve(&[AbilitySet::new(&[])].into(), &BTreeSet::new());
     for n in 1..=count {
         backlog.insert(job(n), None);
     }
