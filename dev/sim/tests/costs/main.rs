@@ -12,6 +12,7 @@ mod memory;
 mod scene;
 mod slow_link;
 mod table;
+mod versions;
 mod working;
 mod world;
 

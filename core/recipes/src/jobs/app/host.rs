@@ -4,6 +4,7 @@
 
 mod declarations;
 pub(crate) mod provider;
+mod version_watch;
 mod versions;
 pub(crate) mod worker;
 

@@ -4,6 +4,9 @@
 //! it returns after it has lost all its workers, and when a related version has lost its last one.
 //! The departure of any other worker changes nothing, so a rolling update does not alternate
 //! between two versions. Each write is [fenced](Fence) by the worker's znode in its version.
+//!
+//! Full servers refuse the znode of a new version. Its workers still store their retention when a
+//! related version ends, because a shorter period may be what makes room.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -12,15 +15,15 @@ use std::time::Duration;
 
 use futures::future::try_join3;
 use pinfold_client::ErrorCode::QuotaExceeded;
-use pinfold_client::{AddWatchMode, Client, Error, MultiOp, Watch};
+use pinfold_client::{Client, Error, MultiOp};
 use tokio::time::sleep;
 
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::owned_znode::OwnedZnode;
 use crate::base::retry::{Backoff, retry_on_disconnect, retry_until_room};
 use crate::base::session::{ErrorClass, classify, invalid_argument};
-use crate::base::znode::parent;
 use crate::jobs::app::host::AppHost;
+use crate::jobs::app::host::version_watch::VersionWatch;
 use crate::jobs::app::host::versions::{StoredVersion, Version};
 use crate::jobs::declared::aliases::declare_aliases;
 use crate::jobs::declared::fence::{Fence, is_fenced};
@@ -44,6 +47,9 @@ pub(super) struct Declarations {
     member: Option<OwnedZnode>,
     /// The paths of the related versions that had workers at the last look.
     related: BTreeSet<String>,
+    /// The paths of the related versions that had workers when this one started, or when it last
+    /// failed to join. Unlike `related`, it includes those in the other kind of language.
+    awaited: BTreeSet<String>,
     /// Whether the worker must declare again.
     is_due: bool,
 }
@@ -66,6 +72,7 @@ impl Declarations {
             version,
             member: None,
             related: BTreeSet::new(),
+            awaited: BTreeSet::new(),
             is_due: false,
         };
         loop {
@@ -80,9 +87,10 @@ impl Declarations {
         // The worker joins before it reads the others, so that two Apps cannot miss each other.
         let joined = tolerate(self.version.join(&self.client).await, "register the App's version")?;
         self.member = joined.map(|(member, _)| member);
-        let others = self.others().await?;
+        let others = self.others(None).await?;
         check_names(&self.version, &others)?;
-        self.declare(&others).await
+        self.awaited = self.version.running_relatives(&others);
+        self.declare(&others, None).await
     }
 
     /// Declares again whenever that is needed, until `worker` drains.
@@ -124,12 +132,16 @@ impl Declarations {
     async fn follow(&mut self, worker: &Worker) -> Result<(), Error> {
         let client = &self.client.clone();
         if self.member.is_none() {
-            let (member, is_first) = self.version.join(client).await?;
+            let joined = self.version.join(client).await;
+            if joined.as_ref().is_err_and(|error| error.is(QuotaExceeded)) {
+                self.succeed_without_joining(worker).await?;
+            }
+            let (member, is_first) = joined?;
             self.member = Some(member);
             self.is_due |= is_first;
         }
         if self.is_due {
-            self.declare(&self.others().await?).await?;
+            self.declare(&self.others(None).await?, None).await?;
             self.is_due = false;
         }
 
@@ -137,19 +149,12 @@ impl Declarations {
             return Ok(());
         };
         if self.version.wait_for_turn(client, &member).await? {
-            // A restored watch would not report what has changed during the disconnect.
-            let mut states = client.states();
-            states.mark_unchanged();
-            let mode = AddWatchMode::PersistentRecursive;
-            let mut watch = client.add_watch(&self.layout.versions(), mode).await?;
+            let mut watch =
+                VersionWatch::start(client, &self.layout, &self.version, &member).await?;
             while client.exists(&member).await?.is_some() {
-                self.succeed_departed(worker).await?;
-                tokio::select! {
-                    biased;
-                    _ = states.changed() => return Ok(()),
-                    has_changed = next_change(&mut watch, &member) => if !has_changed {
-                        return Ok(());
-                    },
+                self.succeed_departed(worker, &watch).await?;
+                if !watch.next_change().await {
+                    return Ok(());
                 }
             }
         }
@@ -165,9 +170,27 @@ impl Declarations {
         self.is_due = true;
     }
 
+    /// Stores the periods again if a related version has lost its last worker since the last look.
+    ///
+    /// The znode of that version remains. If it counted at every look, two versions that cannot
+    /// join would keep overwriting each other's periods.
+    async fn succeed_without_joining(&mut self, worker: &Worker) -> Result<(), Error> {
+        let others = self.others(None).await?;
+        let running = self.version.running_relatives(&others);
+        if !self.awaited.is_subset(&running) && !worker.is_draining() {
+            self.store_periods(&others, None).await?;
+        }
+        self.awaited = running;
+        Ok(())
+    }
+
     /// Declares again if a related version has lost its last worker, and deletes its znode.
-    async fn succeed_departed(&mut self, worker: &Worker) -> Result<(), Error> {
-        let others = self.others().await?;
+    async fn succeed_departed(
+        &mut self,
+        worker: &Worker,
+        watch: &VersionWatch,
+    ) -> Result<(), Error> {
+        let others = self.others(Some(watch)).await?;
         let related = others.iter().filter(|other| self.version.is_related_to(other));
         let (alike, unlike): (Vec<_>, Vec<_>) =
             related.partition(|other| self.version.is_like(other));
@@ -182,9 +205,9 @@ impl Declarations {
         if (!departed.is_empty() || !self.related.is_subset(&running))
             && !is_planted(&self.client, Failpoint::DeclareOnlyAtStart)
         {
-            self.declare(&others).await?;
+            self.declare(&others, Some(watch)).await?;
         } else if unlike.iter().any(|other| !other.has_workers) {
-            self.store_periods(&others).await?;
+            self.store_periods(&others, Some(watch)).await?;
         }
         self.related = running;
         for other in departed {
@@ -198,7 +221,13 @@ impl Declarations {
         Ok(())
     }
 
-    async fn others(&self) -> Result<Vec<StoredVersion>, Error> {
+    /// Returns the other versions. With a `watch`, only those that have changed are read.
+    async fn others(&self, watch: Option<&VersionWatch>) -> Result<Vec<StoredVersion>, Error> {
+        if let Some(watch) = watch
+            && let Some(others) = retry_on_disconnect(&self.client, || watch.others()).await?
+        {
+            return Ok(others);
+        }
         retry_on_disconnect(&self.client, || self.version.others(&self.client)).await
     }
 
@@ -206,16 +235,24 @@ impl Declarations {
         Fence::new(self.member.as_ref().map(OwnedZnode::path))
     }
 
-    async fn declare(&self, others: &[StoredVersion]) -> Result<(), Error> {
+    async fn declare(
+        &self,
+        others: &[StoredVersion],
+        watch: Option<&VersionWatch>,
+    ) -> Result<(), Error> {
         let stores = try_join3(
-            self.store_schedules(others),
+            self.store_schedules(others, watch),
             self.store_aliases(),
-            self.store_periods(others),
+            self.store_periods(others, watch),
         );
         Box::pin(stores).await.map(drop)
     }
 
-    async fn store_schedules(&self, others: &[StoredVersion]) -> Result<(), Error> {
+    async fn store_schedules(
+        &self,
+        others: &[StoredVersion],
+        watch: Option<&VersionWatch>,
+    ) -> Result<(), Error> {
         let Some(declared) = &self.app.schedules else { return Ok(()) };
         let schedules = Schedules::new(self.client.clone(), &self.app.root).fenced(self.fence());
         let mut known = self.summarize(others);
@@ -225,7 +262,7 @@ impl Declarations {
                 return Ok(());
             }
             // A version that has just started may have moved a schedule that is now stored twice.
-            let latest = self.summarize(&self.others().await?);
+            let latest = self.summarize(&self.others(watch).await?);
             if latest.later_names.is_subset(&known.later_names) {
                 return Ok(());
             }
@@ -257,7 +294,11 @@ impl Declarations {
     }
 
     /// Stores the periods of the App's tasks. If there is no room, continues in the background.
-    async fn store_periods(&self, others: &[StoredVersion]) -> Result<(), Error> {
+    async fn store_periods(
+        &self,
+        others: &[StoredVersion],
+        watch: Option<&VersionWatch>,
+    ) -> Result<(), Error> {
         const ACTION: &str = "store the retention of the App's tasks";
         let (client, layout, fence) = (self.client.clone(), self.layout.clone(), self.fence());
         let mut declared = self.version.periods_beside(others);
@@ -268,7 +309,7 @@ impl Declarations {
                 stored => return tolerate(stored, ACTION).map(drop),
             }
             // The longer period may be that of a version that has just started.
-            let latest = self.version.periods_beside(&self.others().await?);
+            let latest = self.version.periods_beside(&self.others(watch).await?);
             if latest.tasks == declared.tasks {
                 return Ok(());
             }
@@ -308,18 +349,6 @@ fn check_names(version: &Version, others: &[StoredVersion]) -> Result<(), Error>
         .with_path(version.path())),
         None => Ok(()),
     }
-}
-
-/// Waits for a change of `member` or of another version. Returns `false` if the watch has ended.
-async fn next_change(watch: &mut Watch, member: &str) -> bool {
-    while let Some(event) = watch.next().await {
-        if event.path == member || !event.path.starts_with(parent(member)) {
-            // One look covers the changes that have already been reported.
-            while watch.try_next().is_some() {}
-            return true;
-        }
-    }
-    false
 }
 
 /// Logs a rejection as `cannot {action}`, because a full queue must not stop its workers.

@@ -50,7 +50,7 @@ impl Manifest {
 }
 
 /// A version that is stored under the root.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct StoredVersion {
     pub(super) path: String,
     pub(super) manifest: Manifest,
@@ -94,6 +94,12 @@ impl Version {
     pub(super) fn is_related_to(&self, other: &StoredVersion) -> bool {
         !self.manifest.tasks.is_disjoint(&other.manifest.tasks)
             && (self.manifest.compiled || !other.manifest.yields())
+    }
+
+    /// Returns the paths of the related versions among `others` that have workers.
+    pub(super) fn running_relatives(&self, others: &[StoredVersion]) -> BTreeSet<String> {
+        let running = others.iter().filter(|other| other.has_workers && self.is_related_to(other));
+        running.map(|other| other.path.clone()).collect()
     }
 
     /// Returns `true` if both versions are compiled, or neither. Otherwise, they have only their
@@ -182,17 +188,7 @@ impl Version {
         let listed = none_if_unreadable(client.get_children(&self.layout.versions()).await)?;
         let digests = listed.unwrap_or_default().0;
         let paths = digests.iter().map(|digest| self.layout.version(digest));
-        let read = |path: String| async move {
-            let found = none_if_unreadable(client.get(&path).await)?;
-            Ok::<_, Error>(found.map(|(data, stat)| StoredVersion {
-                path,
-                manifest: decode_shared(&data),
-                has_workers: stat.num_children > 0,
-                joins: stat.version,
-            }))
-        };
-        let reads: Vec<_> = paths.filter(|path| *path != self.path).map(read).collect();
-        Ok(try_join_all(reads).await?.into_iter().flatten().collect())
+        read_versions(client, paths.filter(|path| *path != self.path).collect()).await
     }
 
     /// Waits until `member` has the lowest name in this version, so that few workers watch the
@@ -213,6 +209,24 @@ impl Version {
             }
         }
     }
+}
+
+/// Reads the versions at `paths`, and skips those that are missing or unreadable.
+pub(super) async fn read_versions(
+    client: &Client,
+    paths: BTreeSet<String>,
+) -> Result<Vec<StoredVersion>, Error> {
+    let read = |path: String| async move {
+        let found = none_if_unreadable(client.get(&path).await)?;
+        Ok::<_, Error>(found.map(|(data, stat)| StoredVersion {
+            path,
+            manifest: decode_shared(&data),
+            has_workers: stat.num_children > 0,
+            joins: stat.version,
+        }))
+    };
+    let reads: Vec<_> = paths.into_iter().map(read).collect();
+    Ok(try_join_all(reads).await?.into_iter().flatten().collect())
 }
 
 #[cfg(test)]
