@@ -1,7 +1,7 @@
 //! Pauses and limits all jobs of one task.
 
 use bytes::Bytes;
-use pinfold_client::ErrorCode::NodeExists;
+use pinfold_client::ErrorCode::{NodeExists, QuotaExceeded};
 use pinfold_client::{Client, CreateMode, Error};
 
 use super::pause::delete_marker;
@@ -11,7 +11,7 @@ use crate::base::retry::retry_on_disconnect;
 use crate::base::turns::{Effect, switch_in_turn};
 use crate::base::znode::none_if_missing;
 use crate::jobs::declared::aliases::read_aliases;
-use crate::jobs::layout::Layout;
+use crate::jobs::layout::{Creator, Layout};
 use crate::jobs::model::options::check_name;
 use crate::jobs::read::controls::{read_control, read_controls};
 use crate::jobs::record::aliases::Aliases;
@@ -141,12 +141,11 @@ async fn store_setting(
     let client = &client;
     retry_on_disconnect(client, || layout.prepare(client)).await?;
     let creator = retry_on_disconnect(client, || layout.control_creator(client)).await?;
-    let create = |path: &str, data| creator.create(client, path, data, CreateMode::Persistent);
     retry_on_disconnect(client, || async {
         while none_if_missing(client.set(&path, data.clone(), -1).await)?.is_none() {
-            let created = match none_if_missing(create(&path, data.clone()).await) {
+            let created = match none_if_missing(create(client, &creator, &path, &data).await) {
                 Ok(Some(_)) => break,
-                Ok(None) => create(&layout.controls(), Bytes::new()).await,
+                Ok(None) => create(client, &creator, &layout.controls(), &Bytes::new()).await,
                 Err(error) => Err(error),
             };
             match created {
@@ -157,4 +156,17 @@ async fn store_setting(
         Ok(())
     })
     .await
+}
+
+/// Creates a persistent znode, also on servers that have reached their limit on data.
+async fn create(client: &Client, creator: &Creator, path: &str, data: &Bytes) -> Result<(), Error> {
+    match creator.create(client, path, data.clone(), CreateMode::Persistent).await {
+        // Such servers refuse a new znode with data, but admit an empty one that the same multi
+        // fills. With two updates, a small record also fits into their last reserve, which allows
+        // 256 bytes for each. An operator needs the limit most when failures have used up the rest.
+        Err(error) if error.is(QuotaExceeded) && !data.is_empty() => {
+            client.multi(creator.versioned_ops(path.to_owned(), data.clone(), 2)).await.map(drop)
+        }
+        created => created.map(drop),
+    }
 }
