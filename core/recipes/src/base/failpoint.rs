@@ -64,6 +64,8 @@ pub(crate) enum Failpoint {
     FillQuota,
     /// Keeps a worker from marking an assignment whose outcome is waiting for room.
     HideEndedAttempt,
+    /// Keeps a worker from shortening a failure that has no room.
+    KeepWholeFailure,
     /// Lets the master assign a job without waiting for its inputs.
     IgnoreInputs,
     /// Treats an input that has a dead letter as unfinished.
@@ -158,6 +160,7 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::UnguardedKey => "unguarded-key",
         Failpoint::FillQuota => "fill-quota",
         Failpoint::HideEndedAttempt => "hide-ended-attempt",
+        Failpoint::KeepWholeFailure => "keep-whole-failure",
         Failpoint::IgnoreInputs => "ignore-inputs",
         Failpoint::IgnoreFailedInput => "ignore-failed-input",
         Failpoint::SortInputs => "sort-inputs",

@@ -48,7 +48,7 @@ use self::metadata::Metadata;
 use self::needs::{Needs, task_ability};
 pub(crate) use self::registration::{ExclusiveSlots, WorkerHead, worker_head};
 pub use self::truncation::json_suffix;
-pub(crate) use self::truncation::{truncate_reason, truncate_trace};
+pub(crate) use self::truncation::{short_reason, truncate_reason, truncate_trace};
 use crate::jobs::record::compact::CompactId;
 
 /// The default maximum number of attempts for a job.

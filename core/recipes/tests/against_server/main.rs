@@ -58,6 +58,7 @@ mod jobs {
     mod controls;
     mod deployments;
     mod failures;
+    mod full_server;
     mod handler;
     mod idempotence;
     mod limits;

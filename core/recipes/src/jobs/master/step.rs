@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode};
+use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode, QuotaExceeded};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Stat};
 
@@ -19,7 +19,7 @@ use crate::jobs::layout::{Creator, Layout};
 use crate::jobs::read::clock::now;
 use crate::jobs::read::locate::{Location, locate};
 use crate::jobs::record::compact::CompactId;
-use crate::jobs::record::{Cause, DeadHead, JobHead, JobId, ResultHead};
+use crate::jobs::record::{Cause, DeadHead, JobHead, JobId, ResultHead, short_reason};
 use crate::jobs::settle::new_dead_letter::NewDeadLetter;
 use crate::jobs::settle::settlement::{HeldJob, Settlement, commit_settlement};
 use crate::jobs::submit::discards::has_succeeded;
@@ -105,6 +105,12 @@ impl Consequence {
         let dead_input = Some((version, letter.cause));
         let error_type = letter.error_type().to_owned();
         Consequence { reason, trace: letter.trace, error_type, dead_input }
+    }
+
+    /// Returns the form in which the failure is stored if there is no room for it.
+    fn shortened(&self) -> Consequence {
+        let reason = short_reason(&self.reason).to_owned();
+        Consequence { reason, trace: String::new(), ..self.clone() }
     }
 }
 
@@ -349,9 +355,16 @@ impl StepRunner {
         consequence: &Consequence,
     ) -> Result<(), Error> {
         let creator = self.layout.creator(&self.client).await?;
-        let ops =
-            waiting.failure_ops(&creator, &self.layout, input, consequence, now(&self.client));
-        self.replace(&waiting, ops).await
+        let ops = |consequence: &Consequence| {
+            waiting.failure_ops(&creator, &self.layout, input, consequence, now(&self.client))
+        };
+        match self.replace(&waiting, ops(consequence)).await {
+            // Each dependent gets a copy of its input's stack trace, which can use up all room.
+            Err(error) if error.is(QuotaExceeded) => {
+                self.replace(&waiting, ops(&consequence.shortened())).await
+            }
+            outcome => outcome,
+        }
     }
 
     /// Deletes a waiting job and applies `ops`, unless a znode has changed since it was read.

@@ -4,6 +4,10 @@
 /// truncated.
 pub(crate) const MAX_REASON: usize = 4_096;
 
+/// The maximum length of the reason of a failure that has no room in full, in bytes after JSON
+/// escaping. The dead letter then fits into the room that the servers keep for a job's outcome.
+const MAX_SHORT_REASON: usize = 200;
+
 /// The maximum length of a stored stack trace, in bytes after JSON escaping. The middle of a longer
 /// trace is removed.
 const MAX_TRACE: usize = 8_192;
@@ -12,6 +16,11 @@ const TRUNCATION_MARKER: &str = "\n[...]\n";
 /// Truncates `reason` to at most `MAX_REASON` bytes of JSON, at a character boundary.
 pub(crate) fn truncate_reason(reason: &str) -> &str {
     &reason[..json_prefix_len(reason.chars(), MAX_REASON)]
+}
+
+/// Truncates `reason` to at most `MAX_SHORT_REASON` bytes of JSON, at a character boundary.
+pub(crate) fn short_reason(reason: &str) -> &str {
+    &reason[..json_prefix_len(reason.chars(), MAX_SHORT_REASON)]
 }
 
 /// Shortens `trace` to at most `MAX_TRACE` bytes by removing its middle. Both ends are kept,

@@ -1,5 +1,7 @@
 //! Builds the record that follows an attempt: a result, a waiting job or a dead letter.
 
+use std::time::Duration;
+
 use pinfold_client::MultiOp;
 
 use super::{AttemptFailure, HeldJob, Settlement};
@@ -98,21 +100,20 @@ impl HeldJob {
         head: &JobHead,
         now_ms: i64,
     ) -> Vec<MultiOp> {
-        let max = head.options.max_attempts.unwrap_or(failure.max_attempts).max(1);
         let reason = truncate_reason(&failure.reason);
         let error_type = failure.error_type.as_deref().map(truncate_error_type);
         let trace = match &head.history.last_failure {
-            Some(last) if failure.trace.is_empty() => last.trace.clone(),
+            Some(last) if failure.trace.is_empty() && !failure.is_short => last.trace.clone(),
             _ => truncate_trace(&failure.trace),
         };
 
-        if failure.retryable && head.attempt < max {
+        if self.is_retried(failure) {
             let last = LastFailure { cause: failure.cause, reason: reason.to_owned(), trace };
             let history =
                 History { failed_on: self.workers_to_avoid(failure, head), ..head.history.clone() };
             let next = JobHead {
                 attempt: head.attempt + 1,
-                scheduling: self.retry_scheduling(failure, head, max, now_ms),
+                scheduling: self.retry_scheduling(failure, head, now_ms),
                 history: history.with_failure(last, error_type.map(str::to_owned)),
                 ..head.clone()
             };
@@ -134,6 +135,29 @@ impl HeldJob {
         letter.ops(creator, &self.layout)
     }
 
+    fn max_attempts(&self, failure: &AttemptFailure) -> u32 {
+        self.head.options.max_attempts.unwrap_or(failure.max_attempts).max(1)
+    }
+
+    fn is_retried(&self, failure: &AttemptFailure) -> bool {
+        failure.retryable && self.head.attempt < self.max_attempts(failure)
+    }
+
+    /// Returns the time from `failure` until the next attempt is due, or `None` if there is none.
+    pub(super) fn retry_delay(&self, failure: &AttemptFailure) -> Option<Duration> {
+        self.is_retried(failure).then(|| Duration::from_millis(self.retry_delay_ms(failure)))
+    }
+
+    fn retry_delay_ms(&self, failure: &AttemptFailure) -> u64 {
+        match failure.delay_ms {
+            _ if failure.is_short => 0,
+            Some(delay_ms) => delay_ms,
+            // Skip the backoff, because the session timeout has already delayed the job.
+            None if failure.cause == Cause::Vanished => 0,
+            None => self.head.retry_delay_ms((self.job.as_str(), self.czxid)),
+        }
+    }
+
     /// Returns the workers that the attempt after `failure` should avoid, with the latest one last.
     fn workers_to_avoid(&self, failure: &AttemptFailure, head: &JobHead) -> Vec<String> {
         let mut failed_on = head.history.failed_on.clone();
@@ -151,35 +175,31 @@ impl HeldJob {
         &self,
         failure: &AttemptFailure,
         head: &JobHead,
-        max_attempts: u32,
         now_ms: i64,
     ) -> Scheduling {
         // A suspect stays one. A broken worker can fail the job before it gets as far as the
         // crash, so a failure does not show that the job is harmless.
         let mut next = Scheduling {
             not_before_ms: 0,
-            delay_ms: 0,
+            delay_ms: self.retry_delay_ms(failure),
             last_worker: String::new(),
             ..head.scheduling
         };
-        if let Some(delay_ms) = failure.delay_ms {
+        match failure.cause {
             // A handler that asks for a retry works as intended, so its worker is not blamed.
-            next.delay_ms = delay_ms;
-        } else if failure.cause == Cause::Vanished {
-            // Skip the backoff, because the session timeout has already delayed the job.
-            next.keep_apart_ms = apart_ms(head.history.started_ms, now_ms);
-        } else {
-            let seed = (self.job.as_str(), self.czxid);
-            next.delay_ms = head.retry_delay_ms(seed);
-            next.last_worker.clone_from(&self.worker);
+            _ if failure.delay_ms.is_some() => {}
+            Cause::Vanished => next.keep_apart_ms = apart_ms(head.history.started_ms, now_ms),
+            _ => {
+                next.last_worker.clone_from(&self.worker);
 
-            // Most missed deadlines are not crashes, and isolating every retry would slow the queue
-            // down. Isolating the last attempt is enough to save a healthy job.
-            let is_last_retry = head.attempt + 1 == max_attempts;
-            let may_be_crash = can_hide_crash(head.options.timeouts) && !failure.is_supervised;
-            if failure.cause == Cause::Deadline && is_last_retry && may_be_crash {
-                next.keep_apart_ms =
-                    next.keep_apart_ms.max(apart_ms(head.history.started_ms, now_ms));
+                // Most missed deadlines are not crashes, and isolating every retry would slow the
+                // queue down. Isolating the last attempt is enough to save a healthy job.
+                let is_last_retry = head.attempt + 1 == self.max_attempts(failure);
+                let may_be_crash = can_hide_crash(head.options.timeouts) && !failure.is_supervised;
+                if failure.cause == Cause::Deadline && is_last_retry && may_be_crash {
+                    next.keep_apart_ms =
+                        next.keep_apart_ms.max(apart_ms(head.history.started_ms, now_ms));
+                }
             }
         }
 

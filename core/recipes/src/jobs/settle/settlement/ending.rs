@@ -8,7 +8,7 @@ use pinfold_client::{Error, ErrorKind, MultiOp};
 use super::HeldJob;
 use crate::jobs::layout::Creator;
 use crate::jobs::record::compact::CompactId;
-use crate::jobs::record::{Cause, DEFAULT_MAX_ATTEMPTS, JobHead};
+use crate::jobs::record::{Cause, DEFAULT_MAX_ATTEMPTS, JobHead, short_reason};
 
 /// The delay of a job that returns to a worker that has declined it before. That happens while the
 /// other workers are paused.
@@ -123,6 +123,8 @@ pub(crate) struct AttemptFailure {
     pub(crate) delay_ms: Option<u64>,
     /// Whether a supervisor has stopped the handler, which shows that its worker has not crashed.
     pub(crate) is_supervised: bool,
+    /// Whether this is the [short form](AttemptFailure::shortened) of a failure.
+    pub(crate) is_short: bool,
 }
 
 impl AttemptFailure {
@@ -137,7 +139,17 @@ impl AttemptFailure {
             max_attempts,
             delay_ms: None,
             is_supervised: false,
+            is_short: false,
         }
+    }
+
+    /// Returns the form in which the failure is stored if there is no room for it.
+    ///
+    /// It has a short reason and no stack trace, not even that of an earlier attempt. A retry gets
+    /// no delay, because its worker has already waited for that long.
+    pub(super) fn shortened(&self) -> AttemptFailure {
+        let reason = short_reason(&self.reason).to_owned();
+        AttemptFailure { reason, trace: String::new(), is_short: true, ..self.clone() }
     }
 }
 

@@ -3,11 +3,18 @@
 //! A handler must not run again merely because its outcome could not be stored. The worker keeps
 //! the outcome and the assignment, and flags the assignment so that no master revokes it when its
 //! time limit passes.
+//!
+//! Stack traces can use up the room of a backlog, and every slot would then wait with a failure
+//! that nothing makes room for. A failure that does not fit is therefore stored in a short form.
+//! The worker first waits until the job's retry is due. A short failure still enlarges a waiting
+//! job, and many of those would use up the servers' last reserve, which assignments need.
 
 use std::pin::pin;
+use std::time::Duration;
 
 use pinfold_client::ErrorCode::{NoAuth, QuotaExceeded};
 use pinfold_client::{Client, Error};
+use tokio::time::{Instant, sleep};
 
 use super::{ClaimStatus, HeldJob, Settlement, commit_settlement};
 use crate::base::failpoint::{Failpoint, is_planted};
@@ -72,8 +79,17 @@ impl HeldJob {
         let mut backoff = Backoff::new();
         let mut give_up = pin!(give_up);
         let mut is_flagged = false;
+        let start = Instant::now();
+        let patience = self.patience(settlement);
         loop {
-            let error = match self.settle_again(client, settlement).await {
+            let left = patience.saturating_sub(start.elapsed());
+            let outcome = match self.settle_again(client, settlement).await {
+                Err(error) if error.is(QuotaExceeded) && left.is_zero() => {
+                    self.settle_shortened(client, settlement, error).await
+                }
+                outcome => outcome,
+            };
+            let error = match outcome {
                 Err(error) if self.is_worth_repeating(settlement, &error) => error,
                 outcome => return outcome,
             };
@@ -87,8 +103,38 @@ impl HeldJob {
                 biased;
                 () = &mut give_up => return Err(error),
                 () = backoff.wait() => {}
+                () = sleep(patience.saturating_sub(start.elapsed())), if !left.is_zero() => {}
             }
         }
+    }
+
+    /// Returns how long a failure waits for room before it is shortened.
+    fn patience(&self, settlement: &Settlement) -> Duration {
+        match settlement {
+            Settlement::Failed(failure) => self.retry_delay(failure).unwrap_or_default(),
+            _ => Duration::ZERO,
+        }
+    }
+
+    /// Writes the short form of a failure. For any other settlement, returns the `rejection`.
+    async fn settle_shortened(
+        &self,
+        client: &Client,
+        settlement: &Settlement,
+        rejection: Error,
+    ) -> Result<(), Error> {
+        let Settlement::Failed(failure) = settlement else { return Err(rejection) };
+        if is_planted(client, Failpoint::KeepWholeFailure) {
+            return Err(rejection);
+        }
+        self.settle_again(client, &Settlement::Failed(failure.shortened())).await?;
+        tracing::warn!(
+            error = %rejection,
+            task = %self.job,
+            worker = self.worker,
+            "no room for a whole failure; stored it without its stack trace"
+        );
+        Ok(())
     }
 
     /// Writes the settlement once more, with its deletions first so that they make room.
