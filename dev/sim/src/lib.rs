@@ -89,8 +89,9 @@
 //! `checks/recipes/workers` checks that every healthy task completes, and that no handler starts
 //! more often than `max_attempts`. The run ends early once all tasks have finished.
 //!
-//! In [`Scenario::Capacity`], submitters fill a znode quota, a byte quota or the servers. Every
-//! accepted task must finish, and in a run without faults no handler may run twice.
+//! In [`Scenario::Capacity`], submitters fill a znode quota, a byte quota or the servers. In
+//! some runs, every attempt fails with a large stack trace until the faults end. Every accepted
+//! task must finish, and in a run without faults no attempt may run twice.
 //!
 //! In [`Scenario::Submits`], distant clients submit tasks that move quickly and are soon deleted,
 //! while replies are late or lost and clocks are stepped. `checks/recipes/submits` checks that no

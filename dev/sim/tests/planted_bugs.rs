@@ -152,6 +152,8 @@ fn planted_submission_bugs_are_caught() {
 fn planted_capacity_bugs_are_caught() {
     assert_caught(CAPACITY, 200, "fill-quota", "never finished");
     assert_caught(CAPACITY, 200, "hide-ended-attempt", "ran again");
+    // These are the seeds in which tasks fail with large stack traces.
+    assert_caught_by(CAPACITY, (2..200).step_by(5), "keep-whole-failure", "never finished");
 }
 
 #[test]

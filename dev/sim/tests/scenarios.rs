@@ -75,7 +75,7 @@ fn late_and_lost_replies_neither_duplicate_nor_drop_a_submission() {
 
 #[test]
 fn accepted_tasks_finish_at_a_quota_and_on_full_servers() {
-    for seed in 0..2 {
+    for seed in 0..3 {
         let report = run(&RunConfig { seed, ..CAPACITY }).unwrap_or_else(|it| panic!("{it}"));
         assert!(report.tasks > 30 && report.refusals > 10, "{report:?}");
     }

@@ -29,7 +29,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 90] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 91] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -359,6 +359,11 @@ impl Bug {
             "hide-ended-attempt",
             Bug(Planted::Capacity("hide-ended-attempt")),
             "a worker does not tell the master that an outcome is waiting for room",
+        ),
+        (
+            "keep-whole-failure",
+            Bug(Planted::Capacity("keep-whole-failure")),
+            "a worker does not shorten a failure that has no room",
         ),
         (
             "ignore-inputs",

@@ -65,8 +65,8 @@ pub(crate) struct Tasks {
     pub(crate) commits: ExactlyOnce,
     /// The number of submissions that were refused for lack of room.
     pub(crate) refusals: u64,
-    /// The tasks whose handlers have started, in a run in which none may start twice.
-    started: BTreeSet<Serial>,
+    /// The attempts whose handlers have started, in a run in which none may start twice.
+    started: BTreeSet<(Serial, u32)>,
 }
 
 impl Tasks {
@@ -77,9 +77,11 @@ impl Tasks {
         self.by_name.values().filter(is_finished).count() as u64
     }
 
-    /// Checks that a handler starts only once. Call this only in a run without faults.
-    pub(crate) fn on_handler_start(&mut self, serial: Serial) -> Result<(), String> {
-        verify!(self.started.insert(serial), "the handler of task {serial:#x} ran again")
+    /// Checks that a handler starts only once, and once more after each of its own `failures`.
+    /// Call this only in a run without faults.
+    pub(crate) fn on_handler_start(&mut self, serial: Serial, failures: u32) -> Result<(), String> {
+        let is_new = self.started.insert((serial, failures));
+        verify!(is_new, "the handler of task {serial:#x} ran again")
     }
 
     /// Processes the tree events produced by a single log entry.

@@ -3,13 +3,19 @@
 //! Client 0 fills a znode quota, a byte quota or the servers before the other clients start their
 //! masters and workers. Results are much larger than their tasks, so some of them have to wait for
 //! retention to free room, for longer than their time limit.
+//!
+//! With [`Shortage::Traces`], results are small. Instead, every attempt fails with a large stack
+//! trace until `Phase::Finishing`, and nothing deletes the dead letters.
 
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::stream::{StreamExt, unfold};
 use pinfold_client::ErrorCode::{NodeExists, QuotaExceeded};
 use pinfold_client::{Acl, CreateMode, Error, MultiOp};
-use pinfold_recipes::{Assignment, MasterOptions, TaskOptions, TaskQueue, Worker, WorkerOptions};
+use pinfold_recipes::{
+    Assignment, Failure, MasterOptions, TaskOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions,
+};
 use tokio::time::sleep;
 
 use super::tasks::run_master;
@@ -27,6 +33,7 @@ const TIME_LIMIT: Duration = Duration::from_millis(1_500);
 const RETENTION: Duration = Duration::from_secs(3);
 const RESULT_PADDING_BYTES: usize = 2_000;
 const MAX_BATCH: u64 = 40;
+const LONG_BACKOFF: Duration = Duration::from_secs(8);
 
 /// The limit that a run reaches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -34,10 +41,15 @@ pub(crate) enum Shortage {
     Znodes,
     Bytes,
     Server,
+    /// The servers' limit, whose reserve the stack traces of failed attempts use up.
+    Traces,
 }
 
 impl Shortage {
     pub(crate) fn of(seed: u64) -> Shortage {
+        if seed % 5 == 2 {
+            return Shortage::Traces;
+        }
         [Shortage::Bytes, Shortage::Server, Shortage::Znodes][(seed % 3) as usize]
     }
 
@@ -46,6 +58,8 @@ impl Shortage {
         match self {
             Shortage::Znodes | Shortage::Bytes => "enforceQuota=true\n",
             Shortage::Server => "pinfold.dataBytes=40000\n",
+            // The last reserve, 1/16 of the limit, must hold a short failure for each slot.
+            Shortage::Traces => "pinfold.dataBytes=150000\n",
         }
     }
 
@@ -54,7 +68,7 @@ impl Shortage {
         match self {
             Shortage::Znodes => Some("count=-1,bytes=-1=;countHardLimit=60"),
             Shortage::Bytes => Some("count=-1,bytes=-1=;byteHardLimit=30000"),
-            Shortage::Server => None,
+            Shortage::Server | Shortage::Traces => None,
         }
     }
 }
@@ -77,7 +91,7 @@ pub(crate) async fn run(
     let options = MasterOptions { retention: Some(RETENTION), ..MasterOptions::new("m") };
     tokio::spawn(run_master((user.clone(), random), FULL, options));
     while !user.phase.is_closing() {
-        if let Err(error) = work(&user, is_calm(run_seed)).await {
+        if let Err(error) = work(&user, Shortage::of(run_seed), is_calm(run_seed)).await {
             user.recover("running a worker", error).await;
         }
     }
@@ -100,7 +114,12 @@ async fn submit(mut user: User, shortage: Shortage, mut random: Random) {
     while let Err(error) = create_quota(&user, shortage).await {
         user.recover("creating the quota", error).await;
     }
-    let options = TaskOptions::new().start_to_close(TIME_LIMIT);
+    let mut options = TaskOptions::new().start_to_close(TIME_LIMIT);
+    if shortage == Shortage::Traces {
+        let backoff = *random.pick(&[Duration::from_secs(1), LONG_BACKOFF]);
+        let attempts = *random.pick(&[1, 3, 20]);
+        options = options.max_attempts(attempts).initial_backoff(backoff).max_backoff(LONG_BACKOFF);
+    }
     let queue = TaskQueue::new(user.client.clone(), FULL);
     while user.phase.is_busy() {
         let batch = (0..=random.below(MAX_BATCH)).map(|_| {
@@ -140,23 +159,58 @@ async fn create_quota(user: &User, shortage: Shortage) -> Result<(), Error> {
 }
 
 /// Runs a worker until `Phase::Closing`. `is_calm` is set if the run has no faults.
-async fn work(user: &User, is_calm: bool) -> Result<(), Error> {
+async fn work(user: &User, shortage: Shortage, is_calm: bool) -> Result<(), Error> {
     let options = WorkerOptions::new(format!("w{}-{}", user.number, user.host.id), 2);
     let worker = Worker::start(&user.client, FULL, options).await?;
+    let serve = async {
+        match shortage {
+            Shortage::Traces => serve_through_outage(user, &worker, is_calm).await,
+            _ => serve_large_results(user, &worker, is_calm).await,
+        }
+    };
+    tokio::select! {
+        () = serve => {}
+        () = user.phase.reached(Phase::Closing) => {}
+    }
+    worker.stop().await
+}
+
+async fn serve_large_results(user: &User, worker: &Worker, is_calm: bool) {
     let recorder = user.recorder.clone();
     let handler = move |task: Assignment| {
         let serial = last_u64(&task.payload, 0).unwrap_or_default();
         if is_calm {
-            recorder.check(|checks| checks.recipes.tasks.on_handler_start(serial));
+            recorder.check(|checks| checks.recipes.tasks.on_handler_start(serial, 0));
         }
         async move {
             sleep(Duration::from_millis(serial % 200)).await;
             Ok([vec![0; RESULT_PADDING_BYTES], encode_result(serial, task.token)].concat().into())
         }
     };
-    tokio::select! {
-        () = worker.serve(handler) => {}
-        () = user.phase.reached(Phase::Closing) => {}
-    }
-    worker.stop().await
+    worker.serve(handler).await;
+}
+
+/// Runs tasks whose dependency is down until `Phase::Finishing`.
+async fn serve_through_outage(user: &User, worker: &Worker, is_calm: bool) {
+    let run = async |event| {
+        let WorkerEvent::Assigned(task) = event else { return };
+        let serial = last_u64(&task.payload, 0).unwrap_or_default();
+        if is_calm {
+            let failures = task.attempt - 1;
+            user.recorder.check(|checks| checks.recipes.tasks.on_handler_start(serial, failures));
+        }
+        sleep(Duration::from_millis(serial % 50)).await;
+
+        // An error means that the worker has lost the task, which a master then reclaims.
+        drop(if user.phase.is_busy() {
+            let reason = "502 Bad Gateway. ".repeat(1 + serial as usize % 30);
+            let failure = Failure { reason, retryable: !serial.is_multiple_of(16) };
+            let trace = "  at a frame of the stack\n".repeat(40 + serial as usize % 7 * 50);
+            worker.fail_traced(&task, failure, trace).await
+        } else {
+            worker.complete(&task, encode_result(serial, task.token).into()).await
+        });
+    };
+    let events = unfold((), async |()| Some((worker.next().await?, ())));
+    events.for_each_concurrent(None, run).await;
 }
