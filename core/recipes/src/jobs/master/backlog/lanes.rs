@@ -93,10 +93,6 @@ pub(super) struct Lanes {
     held: BTreeSet<String>,
 }
 
-fn groups_of(lane: &LaneId, abilities: &AbilitySets) -> Vec<usize> {
-    abilities.iter().enumerate().filter(|(_, set)| lane.accepts(set)).map(|(at, _)| at).collect()
-}
-
 fn is_runnable<'a>(lane: &LaneId, abilities: impl IntoIterator<Item = &'a AbilitySet>) -> bool {
     abilities.into_iter().any(|abilities| lane.accepts(abilities))
 }
@@ -132,6 +128,15 @@ impl Lanes {
         self.served.get(id).or_else(|| self.unserved.get(id)).copied()
     }
 
+    /// Returns the groups that can take the jobs of a lane. There are none if its task is held.
+    fn groups_of(&self, id: &LaneId) -> Vec<usize> {
+        if self.held.contains(id.needs.task()) {
+            return Vec::new();
+        }
+        let able = self.abilities.iter().enumerate().filter(|(_, set)| id.accepts(set));
+        able.map(|(group, _)| group).collect()
+    }
+
     /// Returns the index of a lane, which is created if it does not exist.
     pub(super) fn entry(&mut self, id: &LaneId) -> LaneIndex {
         if let Some(index) = self.find(id) {
@@ -142,8 +147,7 @@ impl Lanes {
             self.all.push(None);
             self.all.len() - 1
         });
-        let is_held = self.held.contains(id.needs.task());
-        let groups = if is_held { Vec::new() } else { groups_of(id, &self.abilities) };
+        let groups = self.groups_of(id);
         let lanes = if groups.is_empty() { &mut self.unserved } else { &mut self.served };
         lanes.insert(Arc::clone(id), index);
         self.all[index] = Some(Box::new(Lane::new(Arc::clone(id), groups)));
@@ -214,18 +218,6 @@ impl Lanes {
         let before = std::mem::replace(&mut self.abilities, abilities.clone());
         let held_before = std::mem::replace(&mut self.held, held.clone());
         let added: Vec<_> = abilities.difference(&before).collect();
-        let removed: Vec<_> = before.difference(abilities).collect();
-
-        let leaves = |id: &LaneId, _: &mut LaneIndex| {
-            held.contains(id.needs.task())
-                || (is_runnable(id, removed.iter().copied()) && !is_runnable(id, abilities))
-        };
-        let mut freed = 0;
-        for (id, index) in Vec::from_iter(self.served.extract_if(.., leaves)) {
-            freed += std::mem::take(&mut self[index].records).bytes;
-            self[index].groups.clear();
-            self.unserved.insert(id, index);
-        }
 
         let enters = |id: &LaneId, _: &mut LaneIndex| match id.needs.task() {
             name if held.contains(name) => false,
@@ -237,9 +229,16 @@ impl Lanes {
         // A group is a position in `abilities`, so any change can renumber all groups.
         self.by_group = vec![BTreeSet::new(); abilities.len()];
         self.isolated = BTreeSet::new();
+        let mut freed = 0;
         for index in self.find_served(|_| true) {
-            self[index].groups = groups_of(&self[index].id, abilities);
+            let id = Arc::clone(&self[index].id);
+            self[index].groups = self.groups_of(&id);
             self.update_groups(index);
+            if self[index].groups.is_empty() {
+                freed += std::mem::take(&mut self[index].records).bytes;
+                self.served.remove(&id);
+                self.unserved.insert(id, index);
+            }
         }
         freed
     }
@@ -252,8 +251,7 @@ impl Lanes {
             lane.check_invariants();
             assert!(lane.len > 0, "lane {index} is empty");
 
-            let is_held = self.held.contains(lane.id.needs.task());
-            let groups = if is_held { Vec::new() } else { groups_of(&lane.id, &self.abilities) };
+            let groups = self.groups_of(&lane.id);
             assert_eq!(lane.groups, groups, "the groups of lane {index}");
             let lanes = if groups.is_empty() { &self.unserved } else { &self.served };
             assert_eq!(lanes.get(&lane.id), Some(&index), "the entry of lane {index}");
