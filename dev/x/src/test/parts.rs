@@ -36,7 +36,7 @@ pub(super) struct Part {
 /// The level that `cargo x test` runs.
 pub(super) const BASIC: &[Stage] = &[
     Stage { lanes: &[&[CLIPPY]], shared: &[] },
-    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE, &[JOBS, HANDOVER]], shared: &[] },
+    Stage { lanes: &[&[PYTHON], &[NODE], &[RUST], C_LANE, &[JOBS], &[HANDOVER]], shared: &[] },
 ];
 
 /// The level that `cargo x test --extended` runs.
