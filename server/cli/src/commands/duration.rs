@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use jiff::{Span, SpanRelativeTo};
+use jiff::{SignedDuration, Span, SpanRelativeTo};
 
 /// Parses a duration such as `500ms`, `1h30m` or `7d`. Every value except `0` requires a unit.
 ///
@@ -11,8 +11,9 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     if text == "0" {
         return Ok(Duration::ZERO);
     }
-    text.parse::<Span>()
-        .and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()))
+    // A span has days, but not the range of the values that scripts use for "for ever".
+    text.parse::<SignedDuration>()
+        .or_else(|_| text.parse::<Span>()?.to_duration(SpanRelativeTo::days_are_24_hours()))
         .and_then(Duration::try_from)
         .map_err(|_| "expected a number with a unit, such as 500ms, 5s, 2m, 1h30m or 7d".to_owned())
 }
@@ -40,6 +41,7 @@ mod tests {
             assert_eq!(parse_duration(text), Ok(Duration::from_hours(hours)), "{text}");
         }
         assert_eq!(parse_duration("1.5h"), Ok(Duration::from_mins(90)));
+        assert_eq!(parse_duration("999999999h"), Ok(Duration::from_hours(999_999_999)));
         for text in ["1mo", "1y", "-7d"] {
             assert!(parse_duration(text).is_err(), "{text}");
         }
