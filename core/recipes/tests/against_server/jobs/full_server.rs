@@ -5,7 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_client::ErrorCode::QuotaExceeded;
 use pinfold_client::{Acl, Client, CreateMode};
-use pinfold_recipes::internal::AppHost;
+use pinfold_recipes::internal::{AppHost, AppWorker};
 use pinfold_recipes::{Failure, JobId, TaskLimit, TaskOptions, TaskQueue};
 use pinfold_server::embedded::Server;
 
@@ -46,6 +46,21 @@ impl Scene {
         }
         let refused = self.queue.submit_with(Bytes::new(), TaskOptions::new()).await.unwrap_err();
         assert!(refused.is(QuotaExceeded), "{refused}");
+    }
+
+    /// Takes the data just past the limit.
+    async fn reach_limit(&self) {
+        let mut size = 0;
+        while self.queue.submit_with(Bytes::new(), TaskOptions::new().name("none")).await.is_ok() {
+            size += 4_000;
+            self.client.set(BALLAST, vec![0_u8; size], -1).await.unwrap();
+        }
+    }
+
+    /// Starts a worker in a session of its own.
+    async fn start_app(&self, app: AppHost) -> AppWorker {
+        let client = connect_with_long_session(&self.server.address()).await;
+        app.worker().start(&client).await.unwrap()
     }
 
     async fn submit(&self, options: TaskOptions) -> JobId {
@@ -138,12 +153,7 @@ async fn task_can_be_limited_in_the_last_reserve() {
 #[tokio::test]
 async fn version_that_cannot_join_stores_its_retention_once_for_each_departure() {
     let scene = Scene::start().await;
-    let start = async |seconds| {
-        let client = connect_with_long_session(&scene.server.address()).await;
-        let period = Some(Duration::from_secs(seconds));
-        let app = AppHost::new(ROOT).tasks(["render"]).keep_results(period);
-        app.worker().start(&client).await.unwrap()
-    };
+    let start = |seconds| scene.start_app(version(seconds));
     let retention = format!("{ROOT}/retention");
     let old = start(999).await;
     scene.fill().await;
@@ -161,4 +171,43 @@ async fn version_that_cannot_join_stores_its_retention_once_for_each_departure()
     let before = scene.client.exists(&retention).await.unwrap();
     pass_time(&scene.client, 20).await;
     assert_eq!(scene.client.exists(&retention).await.unwrap(), before);
+}
+
+#[tokio::test]
+async fn versions_that_start_on_a_full_server_keep_the_longest_of_their_periods() {
+    let scene = Scene::start().await;
+    let old = scene.start_app(version(999)).await;
+    scene.reach_limit().await;
+    let _shorter = scene.start_app(version(111)).await;
+    let _longer = scene.start_app(version(222)).await;
+    let retention = format!("{ROOT}/retention");
+    let before = scene.client.exists(&retention).await.unwrap().unwrap();
+
+    old.stop().await.unwrap();
+    pass_time(&scene.client, 20).await;
+    assert!(scene.read("retention").await.contains("222000"));
+    let after = scene.client.exists(&retention).await.unwrap().unwrap();
+    assert_eq!(after.version, before.version + 1, "another period was in force meanwhile");
+}
+
+#[tokio::test]
+async fn aliases_that_a_full_server_has_refused_are_stored_once_it_has_room() {
+    let scene = Scene::start().await;
+    let _old = scene.start_app(version(999)).await;
+    scene.reach_limit().await;
+    let renamed =
+        AppHost::new(ROOT).tasks(["draw", "render"]).aliases([("render".into(), "draw".into())]);
+    let _new = scene.start_app(renamed.schedules([])).await;
+    let aliases = format!("{ROOT}/aliases");
+    assert_eq!(scene.client.exists(&aliases).await.unwrap(), None);
+
+    scene.client.delete(BALLAST, -1).await.unwrap();
+    while scene.client.exists(&aliases).await.unwrap().is_none() {
+        pass_time(&scene.client, 1).await;
+    }
+}
+
+/// Returns the version of an App that keeps its results for this many seconds.
+fn version(seconds: u64) -> AppHost {
+    AppHost::new(ROOT).tasks(["render"]).keep_results(Some(Duration::from_secs(seconds)))
 }

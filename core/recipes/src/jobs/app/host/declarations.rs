@@ -5,8 +5,9 @@
 //! The departure of any other worker changes nothing, so a rolling update does not alternate
 //! between two versions. Each write is [fenced](Fence) by the worker's znode in its version.
 //!
-//! Full servers refuse the znode of a new version. Its workers still store their retention when a
-//! related version ends, because a shorter period may be what makes room.
+//! Full servers refuse the znode of a new version if its manifest is large or their reserve is used
+//! up. Its workers still store their retention when a related version ends, because a shorter
+//! period may be what makes room.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -282,15 +283,23 @@ impl Declarations {
         }
     }
 
+    /// Stores the aliases of the App's tasks. If there is no room, continues in the background.
     async fn store_aliases(&self) -> Result<(), Error> {
-        let Declarations { app, layout, client, .. } = self;
-        if app.schedules.is_none() {
+        const ACTION: &str = "store the tasks' aliases for the command line";
+        if self.app.schedules.is_none() {
             return Ok(());
         }
-        let fence = self.fence();
-        let declare = || declare_aliases(client, layout, &fence, &app.tasks, &app.aliases);
-        let stored = retry_on_disconnect(client, declare).await;
-        tolerate(stored, "store the tasks' aliases for the command line").map(drop)
+        let (client, layout, fence) = (self.client.clone(), self.layout.clone(), self.fence());
+        match store_aliases(&client, &layout, &fence, &self.app).await {
+            Err(error) if error.is(QuotaExceeded) => {}
+            stored => return tolerate(stored, ACTION).map(drop),
+        }
+        let app = self.app.clone();
+        tokio::spawn(async move {
+            let store = || store_aliases(&client, &layout, &fence, &app);
+            drop(tolerate(retry_until_room(ACTION, store).await, ACTION));
+        });
+        Ok(())
     }
 
     /// Stores the periods of the App's tasks. If there is no room, continues in the background.
@@ -321,6 +330,16 @@ impl Declarations {
         });
         Ok(())
     }
+}
+
+async fn store_aliases(
+    client: &Client,
+    layout: &Layout,
+    fence: &Fence,
+    app: &AppHost,
+) -> Result<(), Error> {
+    let declare = || declare_aliases(client, layout, fence, &app.tasks, &app.aliases);
+    retry_on_disconnect(client, declare).await
 }
 
 /// Returns the record as it was before.

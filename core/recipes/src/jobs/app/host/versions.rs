@@ -164,12 +164,14 @@ impl Version {
 
         let member = OwnedZnode::reserve(client, &self.path);
         let manifest = encode(&self.manifest, b"");
-        let write = match stat {
-            None => creator.persistent_op(self.path.clone(), manifest),
+        let mut ops = match stat {
+            // Full servers refuse a new znode with data, but admit an empty one that the same multi
+            // fills. Versions that cannot see each other could shorten each other's periods.
+            None => creator.versioned_ops(self.path.clone(), manifest, 1),
             // A worker that has found this version departed must not delete its znode now.
-            Some(_) => MultiOp::set(&self.path, manifest, -1),
+            Some(_) => vec![MultiOp::set(&self.path, manifest, -1)],
         };
-        let ops = vec![write, creator.ephemeral_op(member.path())];
+        ops.push(creator.ephemeral_op(member.path()));
 
         let Err(error) = client.multi(ops).await else { return Ok(Some(member)) };
         if classify(&error) == ErrorClass::Rejected {
