@@ -3,10 +3,14 @@
 use std::io::Read;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::sync::Arc;
 
 use pinfold_client::{Acl, Client, CreateMode, Options};
 use pinfold_proto::ErrorCode;
 use pinfold_server::Server;
+use pinfold_server::log_store::adopt;
+use pinfold_state::StateMachine;
+use pinfold_storage::{DataDir, OsFileSystem};
 use pinfold_testkit::RawClient;
 use pinfold_testkit::ensemble::Ensemble;
 use pinfold_testkit::relay::Relay;
@@ -81,30 +85,43 @@ fn follow_stops_when_the_source_is_restored() {
     stops_when_the_source_returns_with(restore, "was restored from a backup");
 }
 
+/// Starts a server that has been restored from `state`, and whose zxid is at least the clock's.
+fn restored(directory: &Path, state: &StateMachine) -> Server {
+    let claim = DataDir::claim_to_restore(Arc::new(OsFileSystem), directory, None).unwrap();
+    adopt(claim, 1, state).unwrap();
+    Server::builder().data_dir(directory).start().unwrap()
+}
+
 #[test]
 fn stopping_follow_fails_if_the_target_cannot_advance_its_zxid() {
-    // As a copy of a busier server, the source has a zxid that no new ensemble reaches.
-    let (oldest, old) = (server(), server());
-    let mut client = RawClient::connect(&oldest.address());
-    for _ in 0..100 {
-        client.set("/", "");
-    }
-    stdout_of(&old, &["follow", &oldest.address(), "--once"]);
+    // A target advances its zxid only as far as the clock.
+    const YEAR_2100_MS: i64 = 4_102_444_800_000;
+    let mut state = StateMachine::new();
+    state.begin_history(YEAR_2100_MS);
+    let data = tempfile::tempdir().unwrap();
+    let old = restored(data.path(), &state);
 
-    // After its restart, the first server does not know what the stopped one supports.
-    let mut ensemble = Ensemble::of(3);
-    ensemble.stop(2);
-    ensemble.stop(0);
-    ensemble.start(0);
-    let mut reader = ensemble.connect(0);
-    let new = ensemble.servers[0].as_ref().unwrap();
-
-    let mut following = follow(new, &old.address(), &[]);
+    let new = server();
+    let mut following = follow(&new, &old.address(), &[]);
     stdout_of(&old, &["create", "/late", "whole"]);
     following.signal("-INT");
     assert_eq!(following.rest(), "", "clients must not be told to switch");
     expect_failure(following, "the copy is complete, but fencing tokens would go backwards");
-    assert_eq!(reader.get("/late", false).0.unwrap(), "whole");
+    assert_eq!(RawClient::connect(&new.address()).get("/late", false).0.unwrap(), "whole");
+}
+
+#[test]
+fn follow_advances_the_zxid_while_a_member_is_down() {
+    let data = tempfile::tempdir().unwrap();
+    let old = restored(data.path(), &StateMachine::new());
+
+    // After its restart, the first server has never heard from the stopped one.
+    let mut ensemble = Ensemble::of(3);
+    ensemble.stop(2);
+    ensemble.stop(0);
+    ensemble.start(0);
+    ensemble.connect(0);
+    finish(follow(ensemble.servers[0].as_ref().unwrap(), &old.address(), &[]));
 }
 
 #[test]
