@@ -5,7 +5,6 @@ import { before, test } from "node:test";
 import {
   ADMIN,
   button,
-  consoleUrl,
   importTree,
   logIn,
   open,
@@ -99,7 +98,8 @@ export function keyboardTests() {
     t.after(() => worker.kill());
     pinfold("queue", "schedule", "add", "/keys", "nightly", "--cron", "30 2 * * *", "payload");
     await useOwnPage(t);
-    await page.goto(consoleUrl);
+    // The start page redirects after the login, which could overtake the next navigation.
+    await open("board/keys");
     await logIn();
     for (const [tab, label] of [
       ["overview", "Limit task send_reminder"],
