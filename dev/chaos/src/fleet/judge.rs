@@ -105,12 +105,22 @@ fn check_groups(history: &History, run: &Run) -> Option<Violation> {
 }
 
 /// Returns `true` if the time limit of `run` has passed after a stop had cancelled it. Its result
-/// does not count then, and the stop returns the job without using an attempt.
+/// does not count then, and the stop returns the job without using an attempt. The stop is that of
+/// its worker, or that of its process for the sake of a neighbour.
 fn has_timed_out_in_stop(history: &History, run: &Run) -> bool {
     let has_outlasted_grace =
         history.graces.get(&run.worker).is_some_and(|grace| *grace < run.last());
     let limit_ms = history.terms(run).time_limit_ms;
-    has_outlasted_grace && limit_ms.is_some_and(|limit| limit <= run.duration_ms + MS_TO_REPORT)
+    (has_outlasted_grace || is_followed_by_kill(history, run))
+        && limit_ms.is_some_and(|limit| limit <= run.duration_ms + MS_TO_REPORT)
+}
+
+/// Returns `true` if the process of `run` started no handler after it, and one of its others never
+/// ended.
+fn is_followed_by_kill(history: &History, run: &Run) -> bool {
+    let mut neighbours = history.runs.iter().filter(|other| other.process == run.process);
+    neighbours.clone().all(|other| other.first() < run.last())
+        && neighbours.any(|other| other.end.is_none())
 }
 
 /// A job whose handler has succeeded runs again only if something kept the result from counting.

@@ -88,12 +88,25 @@ fn result_may_be_lost_with_its_process_or_to_a_time_limit() {
 fn time_limit_after_the_grace_period_discards_a_result_without_using_an_attempt() {
     let ledger = |terms, grace, duration_ms| {
         let ledger = repeat(terms, LINES_TO_REPORT, &format!("grace a {grace}"), 1);
-        ledger.replace("done", &format!("done {duration_ms}"))
+        // The neighbour returns, so the process has not been killed.
+        format!("{}; end a/1 k 2 done", ledger.replace("done", &format!("done {duration_ms}")))
     };
     assert_accepted(&ledger("time-limit:1500", 2, 1_600));
     assert_rejected(&ledger("time-limit:1500", 2, 1_100), "starts again");
     assert_rejected(&ledger("time-limit:1500", 4, 1_600), "starts again");
     assert_rejected(&ledger("", 2, 1_600), "starts again");
+}
+
+#[test]
+fn time_limit_before_a_kill_for_a_neighbour_discards_a_result_without_using_an_attempt() {
+    let ledger = |events, duration_ms| {
+        let ledger = repeat("time-limit:1252", LINES_TO_REPORT, events, 1);
+        ledger.replace("j 1 done", &format!("j 1 done {duration_ms}"))
+    };
+    assert_accepted(&ledger("", 1_574));
+    assert_rejected(&ledger("", 1_000), "starts again");
+    assert_rejected(&ledger("end a/1 k 2 done", 1_574), "starts again");
+    assert_rejected(&ledger("start a/1 l 4 1 3", 1_574), "starts again");
 }
 
 #[test]
