@@ -237,8 +237,8 @@ pub extern "C" fn pinfold_app_stop(app: *mut pinfold_app_t) -> pinfold_status_t 
 ///
 /// No handler starts after the hold has ended. If a run ends the hold for a move or a stop, running
 /// handlers may continue for the App's `grace_ms`, and can still use `pinfold_hold_write`. They are
-/// then cancelled, and their jobs return to the queue. If the hold is lost or released, they are
-/// cancelled at once. Their jobs use no attempt, but a job with only one attempt fails.
+/// then cancelled. If the hold is lost or released, they are cancelled at once. Their jobs return
+/// to the queue without using an attempt, but a job with only one attempt fails.
 ///
 /// Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `ability` is empty or reserved, if the worker already
 /// has it, or if it does not fit into the worker's registration. `PINFOLD_ERR_INVALID_STATE` under

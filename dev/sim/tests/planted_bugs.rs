@@ -172,6 +172,11 @@ fn master_that_forgets_a_paused_function_is_caught() {
 }
 
 #[test]
+fn second_start_of_an_interrupted_single_attempt_is_caught() {
+    assert_caught(JOBS, 200, "restart-only-attempt", "the only attempt of");
+}
+
+#[test]
 fn planted_retry_bugs_are_caught() {
     for (name, expected) in [
         ("rerun-returned-handler", "which had returned the output"),

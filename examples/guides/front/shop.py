@@ -10,7 +10,7 @@ def add(x: int, y: int) -> int:
     return x + y
 
 
-@app.task(max_attempts=1)
+@app.task(retry_on=())
 def read_order() -> str:
     return Path("order.txt").read_text()
 

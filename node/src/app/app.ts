@@ -137,8 +137,8 @@ export interface AppWorker {
    *
    * No handler starts after the hold has ended. If a `run` ends the hold for a move or a stop,
    * running handlers have the worker's `graceMs` to finish, and can still use `hold.write`. Their
-   * signals then abort, and their jobs return to the queue. If the hold is lost or released, the
-   * signals abort at once. Those jobs use no attempt, but a job with `maxAttempts: 1` fails.
+   * signals then abort. If the hold is lost or released, the signals abort at once. Those jobs
+   * return to the queue without using an attempt, but a job with `maxAttempts: 1` fails.
    *
    * Rejects with INVALID_ARGUMENT if the ability is empty or reserved, if the worker already has
    * it, or if it does not fit into the worker's registration. If the worker fails, rejects with its

@@ -17,7 +17,10 @@ import { decodeCall, decodePayload, encodeValue, MAX_PAYLOAD_BYTES } from "./val
 export type AttemptOutcome = string | Ending;
 
 /** The outcome that returns a job to the queue without using an attempt. */
-export const GIVE_BACK: Ending = { type: "give_back" };
+export const GIVE_BACK: Ending = { type: "give_back", may_restart: true };
+
+/** The outcome of a handler that has stopped on request. It fails a job with only one attempt. */
+const STOPPED: Ending = { type: "give_back", may_restart: false };
 
 /** The class that `await` uses. An application may have replaced the global `Promise`. */
 const NativePromise = (async () => {})().constructor as PromiseConstructor;
@@ -76,7 +79,7 @@ class Call {
     const fail = (error: unknown): void =>
       finish(this.#invalid ?? failureOf(error, retryOn, scope.source));
     // A handler that has seen the abort may have left work undone.
-    const succeed = (): void => finish(scope.hasSeenAbort ? GIVE_BACK : this.#outcome);
+    const succeed = (): void => finish(scope.hasSeenAbort ? STOPPED : this.#outcome);
     const accept = (result: unknown): void => {
       let checked: Promise<unknown> | undefined;
       try {

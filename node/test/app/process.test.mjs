@@ -57,7 +57,7 @@ async function startJob(t, name, command, args) {
 for (const [title, name, place] of [
   ["ignores a copy of a signal that a blocked event loop delays", "delayedCopy", "done"],
   ["survives a copy of a signal after its last job", "finalCopy", "done"],
-  ["counts two requests that a blocked event loop reports together", "twoRequests", "waiting"],
+  ["counts two requests that a blocked event loop reports together", "twoRequests", "dead"],
 ]) {
   test(`app.work() ${title}`, async (t) => {
     const { job, worker } = await startJob(t, name, process.execPath, ["tasks.mjs", "work"]);

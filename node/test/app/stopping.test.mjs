@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { App, currentTask, Server } from "../../index.mjs";
+import { App, currentTask, GiveBackError, Server } from "../../index.mjs";
 import { extended } from "../extended.mjs";
 import { hosts } from "../fixtures.mjs";
 import { project } from "./project.mjs";
@@ -43,6 +43,22 @@ test("a result counts unless the handler has seen the stop", async (t) => {
   await worker.stop({ graceMs: 10 });
   const places = await Promise.all(jobs.map(async (job) => (await job.status()).state));
   assert.deepEqual(places, ["waiting", "done"]);
+});
+
+test("a stop fails a single attempt unless its handler gives it back", async (t) => {
+  const [app, events] = [new App(`/single-${process.pid}`, { hosts }), new EventEmitter()];
+  t.after(() => app.close());
+  let starts = 0;
+  const pay = async (givesBack) => {
+    if (++starts === 2) events.emit("started");
+    await once(currentTask().signal, "abort");
+    if (givesBack) throw new GiveBackError();
+  };
+  const jobs = await app.task("pay", pay, { maxAttempts: 1 }).submitMany([[true], [false]]);
+  const [worker] = await Promise.all([app.worker(), once(events, "started")]);
+  await worker.stop({ graceMs: 10 });
+  const states = await Promise.all(jobs.map(async (job) => (await job.info()).state));
+  assert.deepEqual(states, ["waiting", "failed"]);
 });
 
 test("an outage uses no attempt, and does not stop a last attempt", async (t) => {

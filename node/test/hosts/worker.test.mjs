@@ -63,9 +63,10 @@ test("a second signal returns the running task", async (t) => {
     await aborted;
   });
   const running = worker.run({ graceMs: 100_000 });
-  const task = await queue.submit("");
+  const task = await queue.submit("", { maxAttempts: 2 });
   await running;
-  assert.equal((await queue.status(task)).state, "waiting");
+  const { state, attempt } = await queue.status(task);
+  assert.deepEqual([state, attempt], ["waiting", 1]);
 });
 
 test("stopping a stopped worker or master succeeds", async (t) => {

@@ -58,7 +58,7 @@ async def test_cancellation_withdraws_the_ability_of_a_hold_that_lasts(
 ) -> None:
     started, attempts = asyncio.Event(), []
 
-    @app.task(needs=["s1"], max_attempts=1)
+    @app.task(needs=["s1"])
     async def store() -> None:
         attempts.append(pinfold.current_task().attempt)
         started.set()

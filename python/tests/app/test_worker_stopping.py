@@ -41,7 +41,7 @@ def test_result_counts_unless_the_handler_has_seen_the_stop(hosts: str) -> None:
     app = pinfold.App("/unaware", hosts)
     started, stopping = threading.Barrier(3, timeout=PATIENCE), threading.Event()
 
-    @app.task(max_attempts=1)
+    @app.task
     def export(is_aware: bool) -> str:
         started.wait()
         if is_aware:

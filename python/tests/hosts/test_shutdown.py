@@ -67,12 +67,13 @@ async def test_second_signal_returns_the_running_task(flavour: Flavour, hosts: s
 
     with pinfold.Client(hosts) as client, pinfold.Master(client, "/app"):
         queue = pinfold.TaskQueue(client, "/app")
-        task = queue.submit(b"", max_attempts=1)
+        task = queue.submit(b"")
         try:
             await run_worker(flavour, hosts, handler)
         finally:
             stopped.set()
-        assert queue.status(task).state == "waiting"
+        status = queue.status(task)
+        assert (status.state, status.attempt) == ("waiting", 1)
 
 
 async def test_one_signal_stops_every_recipe_on_the_loop(hosts: str) -> None:

@@ -61,12 +61,12 @@ def server() -> Iterator[pinfold.Server]:
 def busy_worker(
     server: pinfold.Server, kind: str, grace: float, work: str = "time.sleep(1000)"
 ) -> Iterator[subprocess.Popen[str]]:
-    """Yields a worker whose handler runs the code `work`, for a job with one attempt."""
+    """Yields a worker whose handler runs the code `work`."""
     command = [sys.executable, "-c", PROGRAM, kind, server.address, str(grace), work]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as worker:
         try:
             with pinfold.Client(server.address) as client, pinfold.Master(client, "/app"):
-                pinfold.TaskQueue(client, "/app").submit(b"{}", name="job", max_attempts=1)
+                pinfold.TaskQueue(client, "/app").submit(b"{}", name="job")
                 assert "started\n" in worker.stderr
             yield worker
         finally:
@@ -85,7 +85,9 @@ def place_after_exit(server: pinfold.Server, worker: subprocess.Popen[str]) -> s
     assert "unconfirmed" not in log
     server.restore_link()
     with pinfold.Client(server.address) as client:
-        return pinfold.TaskQueue(client, "/app").status("t-0000000000").state
+        status = pinfold.TaskQueue(client, "/app").status("t-0000000000")
+    assert status.attempt == 1
+    return status.state
 
 
 @pytest.mark.parametrize("kind", KINDS)

@@ -148,27 +148,30 @@ static void test_destroyed_worker_finishes_its_task_and_starts_no_other(pinfold:
     EXPECT(queue.result(second).result == "second by the new worker");
 }
 
-static void test_exception_during_the_grace_period_returns_the_task(pinfold::Client& client) {
+static void test_exception_during_the_grace_period_counts_as_a_stop(pinfold::Client& client) {
     const pinfold::Master master = client.master("/obeying", "m");
     const auto queue = client.task_queue("/obeying");
-    pinfold::SubmitOptions once;
-    once.max_attempts = 1;
-    const std::string id = queue.submit("job", once);
-
-    std::promise<void> started;
-    {
+    const auto interrupt = [&](std::uint32_t max_attempts) {
+        pinfold::SubmitOptions options;
+        options.max_attempts = max_attempts;
+        const std::string id = queue.submit("job", options);
+        std::promise<void> started;
         const pinfold::Worker worker = client.work("/obeying", [&](const pinfold::Task&) {
             started.set_value();
             // No event marks the start of the destructor.
-            std::this_thread::sleep_for(1s);
+            std::this_thread::sleep_for(500ms);
             throw std::runtime_error("shutting down");
         });
         wait_for_value(started.get_future());
-    }
+        return id;
+    };
+    const std::string single = interrupt(1);
+    const std::string other = interrupt(2);
 
-    const pinfold::Worker successor =
-        client.work("/obeying", [](const pinfold::Task&) { return std::string("done"); });
-    EXPECT(queue.result(id).result == "done");
+    const pinfold::Worker successor = client.work(
+        "/obeying", [](const pinfold::Task& task) { return std::to_string(task.attempt); });
+    EXPECT(queue.result(other).result == "1");
+    EXPECT(!queue.nothrow().result(single));
 }
 
 static void test_schedules(pinfold::Client& client) {
@@ -233,7 +236,7 @@ int main() {
     test_unsettled_claims(client);
     test_worker_waits_for_its_handler(client);
     test_destroyed_worker_finishes_its_task_and_starts_no_other(client);
-    test_exception_during_the_grace_period_returns_the_task(client);
+    test_exception_during_the_grace_period_counts_as_a_stop(client);
     test_schedules(client);
     test_run(client, other);
     test_state_watches(client);

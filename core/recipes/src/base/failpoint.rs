@@ -38,6 +38,8 @@ pub(crate) enum Failpoint {
     RepeatOrdinary,
     /// Makes the assignment of a job with one attempt ordinary.
     OrdinaryOnlyAttempt,
+    /// Returns a job with one attempt to the queue after its handler has been interrupted.
+    RestartOnlyAttempt,
     /// Withdraws an ordinary assignment whose start is not recorded, like an overdue offer.
     WithdrawOrdinary,
     /// Lets later assignments overtake those of a shared multi that is rolled back.
@@ -147,6 +149,7 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::IgnoreStartRecord => "ignore-start-record",
         Failpoint::RepeatOrdinary => "repeat-ordinary",
         Failpoint::OrdinaryOnlyAttempt => "ordinary-only-attempt",
+        Failpoint::RestartOnlyAttempt => "restart-only-attempt",
         Failpoint::WithdrawOrdinary => "withdraw-ordinary",
         Failpoint::OvertakeRollback => "overtake-rollback",
         Failpoint::RecordWholeMulti => "record-whole-multi",

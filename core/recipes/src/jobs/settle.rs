@@ -2,6 +2,7 @@
 //! result, a retry, a dead letter or a return to the queue.
 
 pub(crate) mod failure_job;
+pub(crate) mod interruption;
 pub(crate) mod job_log;
 pub(crate) mod marked;
 pub(crate) mod new_dead_letter;

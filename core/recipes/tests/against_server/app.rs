@@ -309,8 +309,9 @@ async fn a_stopping_worker_keeps_a_job_until_its_handler_has_returned() {
     assert!(!task.is_finished());
     finish.send(()).unwrap();
     task.await.unwrap().unwrap();
+    // The handler has seen the stop, and its job must not start twice.
     let info = job.info().await.unwrap();
-    assert_eq!((info.state, info.attempts), (JobState::Waiting, 0));
+    assert_eq!((info.state, info.attempts), (JobState::Failed, 1));
 }
 
 #[tokio::test]

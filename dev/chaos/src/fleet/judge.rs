@@ -145,11 +145,10 @@ fn check_repeat(history: &History, run: &Run) -> Option<Violation> {
     (!is_excused).then(|| Violation::new(summary, job))
 }
 
-/// A job with one attempt starts once, and once more for each retry and each stopped worker.
+/// A job with one attempt starts once, and once more for each retry.
 fn check_single_attempt(history: &History, run: &Run) -> Option<Violation> {
     let (job, start) = (&run.job, run.first());
-    let is_stopped = |run: &Run| history.stops.get(&run.worker).is_some_and(|stop| *stop < start);
-    let earlier = history.runs_of(job).filter(|other| other.first() < start && !is_stopped(other));
+    let earlier = history.runs_of(job).filter(|other| other.first() < start);
     let is_extra =
         run.max_attempts == 1 && earlier.count() > history.count_calls("retry", job, start);
     let summary = format!("{job} has one attempt, but starts again at line {start}");
@@ -222,14 +221,22 @@ fn check_grace(history: &History, run: &Run) -> Option<Violation> {
     is_early.then(|| Violation::new(summary, job))
 }
 
-/// A deployment costs no job: a last attempt on a stopped worker fails only for its own reasons.
+/// A deployment costs no job: a last attempt on a stopped worker fails only for its own reasons,
+/// unless it is the only attempt and outlasts the grace period.
 ///
 /// Earlier attempts are not checked, because another worker's crash can use one without a line.
 fn check_deployment(history: &History, job: &str) -> Option<Violation> {
     let record = &history.jobs[job];
     let run = history.runs_of(job).last()?;
     let worker = &run.worker;
+    let is_interrupted = run.max_attempts == 1
+        && match run.end.as_deref() {
+            Some("stopped") | None => history.graces.contains_key(worker),
+            // A handler that ends after the grace period may have been killed before its report.
+            Some(_) => history.graces.get(worker).is_some_and(|end| *end < run.last()),
+        };
     let is_lost = history.stops.contains_key(worker)
+        && !is_interrupted
         && record.outcome.as_deref() == Some("failed")
         && record.last_worker.as_ref() == Some(worker)
         && run.end.as_deref() != Some("failed")

@@ -57,7 +57,7 @@ fn exercise(jar: &Path, dir: &Path) -> Result<()> {
     let pinfold = |arguments: &[&str]| {
         step::output(Command::new(&program).args(arguments).args(["--hosts", hosts]))
     };
-    let submit = |payload| pinfold(&["queue", "submit", "/jobs", payload, "--max-attempts", "1"]);
+    let submit = |payload| pinfold(&["queue", "submit", "/jobs", payload]);
     let start = || {
         let mut java = pinfold_process::java();
         java.arg("-jar").arg(jar).arg(format!("--hosts={hosts}"));
@@ -81,7 +81,8 @@ fn exercise(jar: &Path, dir: &Path) -> Result<()> {
         ensure!(holders.trim().is_empty(), "{path} is still held after SIGTERM: {holders}");
     }
 
-    // The second job has one attempt, so it starts again only if the shutdown has returned it.
+    let assigned = pinfold(&["ls", "/jobs/assign"])?;
+    ensure!(assigned.trim().is_empty(), "the shutdown has not returned the job: {assigned}");
     let mut successor = start()?;
     wait_for(&mut successor, "started the second job")?;
     terminate(&mut successor)

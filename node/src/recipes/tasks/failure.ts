@@ -55,6 +55,8 @@ export interface Ending {
   readonly delay_ms?: number | null;
   /** Whether the payload does not fit the handler, so that other workers should try the task. */
   readonly declined?: boolean;
+  /** Whether a task that is given back may start again even if it has only one attempt. */
+  readonly may_restart?: boolean;
 }
 
 /**
@@ -69,7 +71,7 @@ export function endingOf(
   try {
     const unlisted = findUnlisted?.(thrown) ?? [];
     const cause = decisive(thrown, unlisted);
-    if (cause instanceof GiveBackError) return { type: "give_back" };
+    if (cause instanceof GiveBackError) return { type: "give_back", may_restart: true };
     return {
       ...failed(describe(cause), unlisted.length === 0 && !(cause instanceof FatalError)),
       trace: trace(thrown),

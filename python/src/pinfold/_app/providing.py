@@ -29,10 +29,10 @@ class Providing:
         Returns once the hold has ended and every handler that needs the ability has returned. No
         handler starts after the hold has ended. If a ``run`` ends the hold for a move or a stop,
         running handlers have the time ``grace`` to finish, and can still use ``hold.write``. They
-        are then cancelled, and their jobs return to the queue.
+        are then cancelled. If the hold is lost or released, they are cancelled at once.
 
-        If the hold is lost or released, its handlers are cancelled at once. Their jobs use no
-        attempt, but a job with ``max_attempts=1`` fails.
+        The job of a cancelled handler returns to the queue without using an attempt, but a job with
+        ``max_attempts=1`` fails.
 
         Raises :class:`InvalidArgumentError` if the ability is empty or reserved, if the worker
         already has it, or if it does not fit into the worker's registration. If the worker fails,

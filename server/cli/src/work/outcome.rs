@@ -71,7 +71,9 @@ pub(super) async fn record(
         }
         Ending::Interrupted(reason) => {
             set_return_reason(host, job, ReturnReason::Interrupted);
-            ("returned", reason, String::new(), host.release(job).await)
+            let outcome = name_of_stop(host, job);
+            let recorded = host.settle_stopped(job, &reason).await;
+            (outcome, reason, String::new(), recorded)
         }
         Ending::Revoked(cause, reason) => {
             host.free_slot(job);
@@ -127,8 +129,14 @@ fn describe(host: &HostHandle, job: &Assignment, outcome: &HandlerOutcome) -> Ou
         HandlerOutcome::Failed { failure, trace, .. } => ("failed", &*failure.reason, &**trace),
         HandlerOutcome::Declined { reason, .. } => ("declined", &**reason, ""),
         HandlerOutcome::GivenBack => ("returned", "the handler gave the job back", ""),
+        HandlerOutcome::Stopped => (name_of_stop(host, job), "the handler was stopped", ""),
     };
     OutcomeReport { outcome: name, reason: reason.to_owned(), trace: trace.to_owned() }
+}
+
+/// Returns the name of the outcome of a job whose handler was stopped for a reason outside the job.
+fn name_of_stop(host: &HostHandle, job: &Assignment) -> &'static str {
+    if host.terms(job).is_some_and(|terms| terms.runs_once) { "failed" } else { "returned" }
 }
 
 fn describe_loss(outcome: &str, error: &Error) -> String {

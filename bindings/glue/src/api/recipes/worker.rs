@@ -126,7 +126,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
     Operation {
         name: "worker_stop",
         doc: "Stops the worker and returns its unfinished jobs to the queue without counting their \
-              attempts. Succeeds if the worker has already stopped.",
+              attempts. A job whose only attempt has begun fails instead. Succeeds if the worker \
+              has already stopped.",
         args: &[
             RECIPE,
             opt(

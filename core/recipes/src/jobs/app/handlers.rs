@@ -101,7 +101,7 @@ impl<S: Send + Sync + 'static> Handlers<S> {
                 tokio::select! {
                     biased;
                     returned = handler(attempt, arguments) => Ok(returned?.into().cast()),
-                    () = run.overdue() => Err(AttemptError(HandlerOutcome::GivenBack)),
+                    () = run.overdue() => Err(AttemptError(HandlerOutcome::Stopped)),
                 }
             };
             spawn(running.instrument(span)).map_err(join_failure).boxed()
@@ -273,7 +273,7 @@ impl Run {
 
     fn conclude(&self, output: Output<Value>) -> Result<HandlerOutcome, AttemptError> {
         if self.cancellation.is_seen() {
-            return Ok(HandlerOutcome::GivenBack);
+            return Ok(HandlerOutcome::Stopped);
         }
         let name = &self.start.name;
         let invalid =

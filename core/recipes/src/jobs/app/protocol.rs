@@ -186,7 +186,7 @@ impl ChildMessage {
     pub fn elapsed(&self) -> Option<(u64, Duration)> {
         match *self {
             // The handler may not have been called.
-            ChildMessage::Ended(Ended { ending: HandlerEnding::GiveBack, .. }) => None,
+            ChildMessage::Ended(Ended { ending: HandlerEnding::GiveBack { .. }, .. }) => None,
             ChildMessage::Done { run, elapsed_us, .. }
             | ChildMessage::Ended(Ended { run, elapsed_us, .. }) => {
                 Some((run, Duration::from_micros(elapsed_us?)))
@@ -204,7 +204,8 @@ impl ChildMessage {
                 return ChildMessage::Done { run, result: text(result), elapsed_us };
             }
             HandlerOutcome::Forwarded(job) => HandlerEnding::Forward { job },
-            HandlerOutcome::GivenBack => HandlerEnding::GiveBack,
+            HandlerOutcome::GivenBack => HandlerEnding::GiveBack { may_restart: true },
+            HandlerOutcome::Stopped => HandlerEnding::GiveBack { may_restart: false },
             HandlerOutcome::Failed { failure, trace, error_type, delay } => HandlerEnding::Failed {
                 reason: shorten(failure.reason),
                 trace: Some(shorten(trace)),

@@ -78,10 +78,11 @@ impl App {
     ///
     /// No handler starts after the hold has ended. If a `run` ends the hold for a move or a stop,
     /// running handlers have the [grace period](super::AppBuilder::grace) to finish, and can still
-    /// use [`Hold::write`]. They are then cancelled, and their jobs return to the queue.
+    /// use [`Hold::write`]. They are then cancelled. If the hold is lost or released, or the future
+    /// is dropped, they are cancelled at once.
     ///
-    /// If the hold is lost or released, its handlers are cancelled at once. Their jobs use no
-    /// attempt, but a job with only one attempt fails. Dropping the future also cancels them.
+    /// The job of a cancelled handler returns to the queue without using an attempt, but a job with
+    /// only one attempt fails.
     ///
     /// ```no_run
     /// # use pinfold_recipes::{Partitioner, app::App};

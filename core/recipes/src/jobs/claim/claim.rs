@@ -24,6 +24,7 @@ use crate::jobs::model::deadlines::{Deadlines, Overdue};
 use crate::jobs::model::offers::delivery_timeout;
 use crate::jobs::read::locate::revocation_reason;
 use crate::jobs::record::{Cause, DEFAULT_MAX_ATTEMPTS, JobId, MAX_PROGRESS};
+use crate::jobs::settle::interruption::interruption_settlement;
 use crate::jobs::settle::reclaim::{log_missed_deadline, vanished_failure};
 use crate::jobs::settle::settlement::{AttemptFailure, Failure, HeldJob, Settlement};
 use crate::jobs::worker::details::AttemptDetails;
@@ -206,15 +207,11 @@ impl Claim {
         let is_stopped = matches!(settlement, Settlement::Returned | Settlement::Declined)
             && self.has_lapsed.load(Ordering::Acquire)
             && self.delivered.load(Ordering::Acquire);
-        if !is_stopped || self.held_job.head.options.max_attempts != Some(1) {
-            return settlement;
+        if is_stopped && self.held_job.head.runs_once() {
+            interruption_settlement(&self.held_job.head, "of an outage")
+        } else {
+            settlement
         }
-        let reason = "stopped during an outage, and not started again because max_attempts is 1";
-        Settlement::Failed(AttemptFailure::new(
-            Cause::Vanished,
-            reason.to_owned(),
-            DEFAULT_MAX_ATTEMPTS,
-        ))
     }
 
     /// Settles the claim, and repeats a rejected write until `give_up` completes.
@@ -406,6 +403,18 @@ impl Claim {
     /// Returns an error if the session ends or the server rejects the request.
     pub async fn release(&self) -> Result<(), Error> {
         self.settle(Settlement::Declined, pending()).await
+    }
+}
+
+/// Releases a claim whose work its worker has stopped, or fails the job if it has only one attempt.
+/// `why` completes "stopped because ...".
+///
+/// # Errors
+/// Returns the same errors as [`Claim::release`].
+pub async fn settle_stopped_claim(claim: &Claim, why: &str) -> Result<(), Error> {
+    match interruption_settlement(&claim.held_job.head, why) {
+        Settlement::Returned => claim.release().await,
+        failure => claim.settle(failure, pending()).await,
     }
 }
 

@@ -76,6 +76,12 @@ impl JobHead {
         head
     }
 
+    /// Returns `true` if the job has only one attempt, whatever limit a mark shows.
+    pub(crate) fn runs_once(&self) -> bool {
+        let own_limit = self.cancelled.as_ref().map(|mark| mark.max_attempts);
+        own_limit.unwrap_or(self.options.max_attempts) == Some(1)
+    }
+
     /// Returns the header without a mark, and with the job's own limit on attempts.
     pub(crate) fn unmarked(mut self) -> JobHead {
         if let Some(mark) = self.cancelled.take() {
@@ -107,6 +113,16 @@ mod tests {
         assert!(head.is_last_attempt() && !head.counts_from_start());
         assert_eq!(head.mark().map(|mark| mark.sequel), Some(Sequel::Retry));
         assert_eq!(head.unmarked().options.max_attempts, Some(5));
+    }
+
+    #[test]
+    fn mark_does_not_make_a_first_attempt_the_only_one() {
+        for max_attempts in [1, 3] {
+            let mut head = JobHead { attempt: 1, ..JobHead::default() };
+            head.options.max_attempts = Some(max_attempts);
+            let head = head.marked(Mark::new("", "", 0, Sequel::Retry));
+            assert_eq!(head.runs_once(), max_attempts == 1);
+        }
     }
 
     #[test]

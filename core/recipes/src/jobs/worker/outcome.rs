@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::jobs::model::options::millis;
 use crate::jobs::record::JobId;
 use crate::jobs::record::compact::CompactId;
+use crate::jobs::settle::interruption::WORKER_STOPS;
 use crate::jobs::settle::settlement::{AttemptFailure, Failure, Misfit, Settlement};
 use crate::jobs::worker::assignment::JobRef;
 use crate::jobs::worker::host::HostHandle;
@@ -35,8 +36,11 @@ pub enum HandlerOutcome {
         /// The delay that replaces the job's backoff. It only applies to a retryable failure.
         delay: Option<Duration>,
     },
-    /// The handler gave the job back, so the attempt does not count.
+    /// The handler gave the job back or was not called, so the attempt does not count.
     GivenBack,
+    /// The handler was asked to stop, and may have done only part of its work. The attempt does not
+    /// count, but a job with only one attempt fails.
+    Stopped,
     /// The handler did not run, because the payload does not fit it. See [`HostHandle::decline`].
     Declined {
         /// The reason, which is stored if no other worker can run the job.
@@ -59,7 +63,7 @@ impl HandlerOutcome {
                 let delay_ms = delay.filter(|_| failure.retryable).map(millis);
                 Settlement::Failed(AttemptFailure { trace, error_type, delay_ms, ..failure.into() })
             }
-            HandlerOutcome::GivenBack => Settlement::Declined,
+            HandlerOutcome::GivenBack | HandlerOutcome::Stopped => Settlement::Declined,
             HandlerOutcome::Declined { fallback: payload @ Some(_), .. } => {
                 let misfit = Misfit { declined_by: BTreeMap::new(), payload, is_delayed: false };
                 Settlement::Unfit(Box::new(misfit))
@@ -104,7 +108,12 @@ pub enum HandlerEnding {
         fallback: Option<String>,
     },
     /// The handler has given the job back, has stopped on request, or has not been called.
-    GiveBack,
+    GiveBack {
+        /// Whether even a job with one attempt may start again, because the handler has asked for
+        /// that or has not been called.
+        #[serde(default)]
+        may_restart: bool,
+    },
 }
 
 impl From<HandlerEnding> for HandlerOutcome {
@@ -122,7 +131,8 @@ impl From<HandlerEnding> for HandlerOutcome {
                     delay: delay_ms.map(Duration::from_millis),
                 }
             }
-            HandlerEnding::GiveBack => HandlerOutcome::GivenBack,
+            HandlerEnding::GiveBack { may_restart: true } => HandlerOutcome::GivenBack,
+            HandlerEnding::GiveBack { may_restart: false } => HandlerOutcome::Stopped,
         }
     }
 }
@@ -138,6 +148,7 @@ impl HostHandle {
             HandlerOutcome::Declined { reason, fallback } => {
                 self.decline(held, reason, fallback).await.map(drop)
             }
+            HandlerOutcome::Stopped => self.settle_stopped(held, WORKER_STOPS).await,
             outcome => self.settle(held, outcome.into_settlement()).await,
         }
     }

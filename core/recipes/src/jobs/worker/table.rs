@@ -30,7 +30,6 @@ use tokio::time::Instant;
 
 pub use self::handover::Handover;
 pub(crate) use self::interruption::StoppedJob;
-pub(crate) use self::providing::loss_settlement;
 use self::replies::Replies;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::jobs::model::offers::OFFER_TIMEOUT;

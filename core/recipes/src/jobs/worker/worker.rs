@@ -401,9 +401,9 @@ impl Worker {
     /// Drains the worker for at most `limit`, then stops it.
     ///
     /// While it drains, the worker accepts no new jobs and still delivers events. Jobs that are
-    /// unfinished after `limit` return to the queue without counting the attempt. That takes up to
-    /// 10 more seconds. If no server responds for one second, the call logs a warning and returns.
-    /// A worker that holds no job gives up after that second, without waiting for `limit`.
+    /// unfinished after `limit` are settled as by [`Worker::stop`]. That takes up to 10 more
+    /// seconds. If no server responds for one second, the call logs a warning and returns. A worker
+    /// that holds no job gives up after that second, without waiting for `limit`.
     ///
     /// # Errors
     /// Returns the same errors as [`Worker::stop`].
@@ -433,8 +433,8 @@ impl Worker {
     /// Stops and unregisters the worker.
     ///
     /// Commits that are in progress are completed. All other jobs return to the queue without
-    /// counting the attempt. The call also succeeds if the worker has already stopped because it
-    /// was drained or its client was closed.
+    /// counting the attempt, except that a job whose only attempt has begun fails. The call also
+    /// succeeds if the worker has already stopped because it was drained or its client was closed.
     ///
     /// # Errors
     /// If the worker had already stopped because the server rejected a request or its credentials,

@@ -8,6 +8,7 @@ mod capacity;
 mod outage;
 mod starts;
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -40,6 +41,7 @@ use crate::jobs::worker::assignment::{WorkerEvent, WorkerOptions};
 use crate::jobs::worker::held_jobs::HeldJobs;
 use crate::jobs::worker::pause_marker;
 use crate::jobs::worker::settler::Settlements;
+use crate::jobs::worker::slots::AssignmentKey;
 use crate::jobs::worker::table::JobTable;
 
 /// The interval between two checks for a master. Workers and masters can start in any order, so the
@@ -333,18 +335,17 @@ impl WorkerLoop {
     }
 
     /// Shuts the worker down gracefully. This method waits for the settlements in progress, returns
-    /// all other jobs to the queue, and then unregisters the worker.
+    /// all other jobs to the queue, and then unregisters the worker. A job whose only attempt has
+    /// begun fails instead.
     async fn shut_down(&self, registration: &mut Registration) -> Result<(), Error> {
         self.held_jobs.require_confirmation();
         let shutdown = async {
-            for job in self.held_jobs.read(JobTable::open_jobs) {
-                self.held_jobs.update(|table| table.remove(&job));
-            }
+            let settlements = self.held_jobs.update(JobTable::remove_for_stop);
             self.held_jobs.wait_until(|table| !table.is_settling()).await;
 
             let mut backoff = Backoff::new();
             loop {
-                match self.return_jobs(registration).await {
+                match self.return_jobs(registration, &settlements).await {
                     Ok(true) => return Ok(()),
                     Ok(false) => backoff.wait().await,
                     Err(error) => backoff.retry_on_disconnect(&self.client, error).await?,
@@ -369,9 +370,15 @@ impl WorkerLoop {
         }
     }
 
-    /// Returns one job to the queue. Returns `false` if its assignment is invalid or older than
-    /// the zxid `registered`, in which case the master must reclaim it.
-    async fn return_job(&self, job: &JobId, registered: i64) -> Result<bool, Error> {
+    /// Returns one job to the queue, unless `settlements` decides otherwise. Returns `false` if its
+    /// assignment is invalid or older than the zxid `registered`, in which case the master must
+    /// reclaim it.
+    async fn return_job(
+        &self,
+        job: &JobId,
+        registered: i64,
+        settlements: &BTreeMap<AssignmentKey, Settlement>,
+    ) -> Result<bool, Error> {
         let id = &self.options.id;
         let read = bulk::get(&self.client, &self.layout.assignment(id, job));
         let Some((data, stat)) = none_if_unreadable(read.await)? else { return Ok(true) };
@@ -379,7 +386,9 @@ impl WorkerLoop {
             Ok(record) if stat.czxid > registered => {
                 let mut held_job = HeldJob::new(&self.layout, id, job, record, &stat);
                 held_job.return_reason = Some(ReturnReason::Stopping);
-                held_job.settle(&self.client, &Settlement::Returned).await.map(|()| true)
+                let settlement = settlements.get(&(stat.czxid, job.clone()));
+                held_job.settle(&self.client, settlement.unwrap_or(&Settlement::Returned)).await?;
+                Ok(true)
             }
             _ => Ok(false),
         }
@@ -390,7 +399,11 @@ impl WorkerLoop {
     ///
     /// The capacity is set to 0 first, so that the master does not assign the returned jobs to
     /// this worker again.
-    async fn return_jobs(&self, registration: &mut Registration) -> Result<bool, Error> {
+    async fn return_jobs(
+        &self,
+        registration: &mut Registration,
+        settlements: &BTreeMap<AssignmentKey, Settlement>,
+    ) -> Result<bool, Error> {
         let worker = self.layout.worker(&self.options.id);
         let parent = self.layout.assignments(&self.options.id);
         let Some(version) = self.write_capacity(registration, 0).await? else {
@@ -403,7 +416,8 @@ impl WorkerLoop {
         let jobs: Vec<JobId> = names.iter().filter_map(|name| JobId::parse(name)).collect();
         let since = registration.czxid();
         for jobs in jobs.chunks(window(&self.client, MAX_RETURNS_IN_FLIGHT)) {
-            for is_own in join_all(jobs.iter().map(|job| self.return_job(job, since))).await {
+            let returns = jobs.iter().map(|job| self.return_job(job, since, settlements));
+            for is_own in join_all(returns).await {
                 has_foreign |= !is_own?;
             }
         }

@@ -110,10 +110,10 @@ fn time_limit_before_a_kill_for_a_neighbour_discards_a_result_without_using_an_a
 }
 
 #[test]
-fn single_attempt_starts_again_only_after_a_retry_or_a_deployment() {
+fn single_attempt_starts_again_only_after_a_retry() {
     let ledger = |events| format!("start a/1 j 1 1 1; {events}; start b/1 j 2 1 1");
-    assert_accepted(&ledger("stop a"));
     assert_accepted(&ledger("call retry j; reply unknown"));
+    assert_rejected(&ledger("stop a"), "has one attempt");
     assert_rejected(&ledger("kill a"), "has one attempt");
     assert_rejected(&format!("{}; start b/1 j 3 1 1", ledger("call retry j")), "has one attempt");
 }
@@ -197,12 +197,14 @@ fn handler_is_neither_cancelled_nor_killed_in_the_grace_period() {
 }
 
 #[test]
-fn deployment_alone_fails_no_job() {
+fn deployment_fails_only_a_single_attempt_that_outlasts_the_grace_period() {
     let ledger = |events| format!("start a/1 j 1 1 1; stop a; {events}; outcome j failed a");
     for events in ["exit a 0", "end a/1 j 1 stopped", "kill b", "start a/2 k 2 1 3 time-limit:500"]
     {
         assert_rejected(&ledger(events), "fails in the deployment");
     }
+    assert_accepted(&ledger("grace a 2; end a/1 j 1 stopped"));
+    assert_rejected(&ledger("end a/1 j 1 done; grace a 3"), "fails in the deployment");
     for events in
         ["end a/1 j 1 failed", "exit a 75", "lapse a 1", "start a/1 k 2 1 3 time-limit:500"]
     {

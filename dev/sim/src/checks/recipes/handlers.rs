@@ -3,7 +3,8 @@
 //! A handler must not start beside another handler of its job, of its `key_until=finished` key, of
 //! its debounce, or of its schedule. An `on_failure` job must not start beside the handler that has
 //! failed. `max_running` and a worker's capacity count handlers. No task returns to the queue while
-//! its handler runs.
+//! its handler runs. The handler of a job with one attempt is called once, unless it gives the job
+//! back.
 
 use std::collections::BTreeMap;
 
@@ -67,6 +68,8 @@ struct Running {
 #[derive(Default)]
 pub(crate) struct HandlerChecks {
     running: BTreeMap<AssignmentId, Running>,
+    /// The fencing token with which the handler of each task was last called.
+    last_calls: BTreeMap<String, i64>,
     has_seen_fault: bool,
 }
 
@@ -84,6 +87,21 @@ impl HandlerChecks {
         self.running.remove(id);
     }
 
+    /// Notes that a handler has ended in a way that returns its task to the queue.
+    pub(crate) fn on_given_back(&mut self, task: &str) {
+        self.last_calls.remove(task);
+    }
+
+    /// Records the call of a handler, and checks that it does not repeat a task's only attempt.
+    fn check_single_attempt(&mut self, id: &AssignmentId, log: &Assignments) -> Result<(), String> {
+        let (token, task) = id;
+        let earlier = self.last_calls.insert(task.clone(), *token);
+        let earlier = earlier.and_then(|token| log.get(&(token, task.clone())));
+        let is_repeated =
+            |it: &Assignment| it.head["max"] == 1 && it.end.is_some_and(|end| end.is_requeued);
+        verify!(!earlier.is_some_and(is_repeated), "the only attempt of {task} has started again")
+    }
+
     /// Adds a handler, and compares it with the others.
     pub(super) fn on_start(
         &mut self,
@@ -95,6 +113,7 @@ impl HandlerChecks {
         let Assignment { head, .. } = log.get(id).ok_or(format!("{task} runs unassigned"))?;
         let earlier = self.running.insert(id.clone(), Running { handler, lineage, function_limit });
         verify!(earlier.is_none(), "one assignment of {task} has two handlers")?;
+        self.check_single_attempt(id, log)?;
         let on_host = self.running.values().filter(|it| it.handler.host == host).count();
         verify!(
             on_host <= capacity as usize,

@@ -184,7 +184,7 @@ impl ShardServer {
                 biased;
                 _ = &mut revoked => {
                     sleep(STEP).await;
-                    return HandlerOutcome::GivenBack;
+                    return HandlerOutcome::Stopped;
                 }
                 () = sleep(STEP) => {}
             }

@@ -16,14 +16,14 @@ import kotlin.time.Duration.Companion.milliseconds
 import kotlin.time.Duration.Companion.minutes
 import kotlin.time.Duration.Companion.seconds
 
-/** Tests a worker whose `context` has a job. Every task has a single attempt. */
+/** Tests a worker whose `context` has a job. */
 class WorkerScopeTest {
     /** Runs [test] with a master, and with a server whose sessions outlast the test. */
     private fun withQueue(test: suspend Fixture.() -> Unit) =
         Server.start { tickTime = 15.seconds }.use { server ->
             inChroot(server.address) { hosts ->
                 Client.connect(hosts) { sessionTimeout = 5.minutes }.use { client ->
-                    Master.start(client, "/app", maxAttempts = 1)
+                    Master.start(client, "/app")
                     Fixture(server, hosts, client).test()
                 }
             }
@@ -76,8 +76,23 @@ class WorkerScopeTest {
                 scope.cancelAndJoin()
             }
 
-            Worker.start(client, "/app", capacity = tasks.size) { bytes("done") }
-            for (task in tasks) assertEquals("done", queue.result(task).result.text)
+            Worker.start(client, "/app", capacity = tasks.size) { bytes("${it.attempt}") }
+            for (task in tasks) assertEquals("1", queue.result(task).result.text)
+        }
+
+    @Test
+    fun `a cancelled scope fails a task whose only attempt has begun`() =
+        withQueue {
+            Worker.start(client, "/app", context = scope) {
+                started.send(Unit)
+                awaitCancellation()
+            }
+            val task = queue.submit(bytes("")) { maxAttempts = 1 }
+            started.receive()
+            scope.cancelAndJoin()
+
+            Worker.start(client, "/app") { bytes("again") }
+            assertFailsWith<PinfoldException> { queue.result(task) }
         }
 
     @Test

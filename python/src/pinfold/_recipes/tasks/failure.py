@@ -43,8 +43,12 @@ class Declined(Fatal):
 class GiveBack(Exception):  # noqa: N818 - the name is an instruction to the worker
     """Raised by a handler to return its task to the queue for another worker.
 
-    The attempt does not count towards the task's limit.
+    The attempt does not count towards the task's limit, even if it is the only one.
     """
+
+
+class Stopped(GiveBack):
+    """Raised after a handler has stopped on request. A task with only one attempt then fails."""
 
 
 class Forward(Exception):  # noqa: N818 - the name is an instruction to the worker
@@ -80,7 +84,7 @@ def ending_of(error: BaseException, unlisted: BaseException | None = None) -> En
     if isinstance(decisive, Forward):
         return {"type": "forward", "task": decisive.task}
     if isinstance(decisive, GiveBack):
-        return {"type": "give_back"}
+        return {"type": "give_back", "may_restart": not isinstance(decisive, Stopped)}
     if isinstance(decisive, Declined):
         reason = failure_reason(Fatal(decisive))
         ending = {"type": "failed", "reason": reason, "trace": "", "retryable": False}

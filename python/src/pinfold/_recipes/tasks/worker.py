@@ -20,7 +20,16 @@ from ...errors import Error
 from ..recipe import Recipe
 from .context import check_self_wait, current_task
 from .coroutines import CoroutineRunner
-from .failure import INTERRUPTIONS, Ending, Fatal, GiveBack, ending_of, failure_reason, log_failure
+from .failure import (
+    INTERRUPTIONS,
+    Ending,
+    Fatal,
+    GiveBack,
+    Stopped,
+    ending_of,
+    failure_reason,
+    log_failure,
+)
 from .payload import JsonPayload, decoded, encoded
 from .shutdown import SHUTDOWN_GRACE_SECONDS
 
@@ -128,9 +137,11 @@ class Worker(Recipe):
     def stop(self, timeout: float | None = None) -> Any:
         """Stops the worker, allowing the current tasks up to ``timeout`` seconds to finish.
 
-        Unfinished tasks are returned to the queue, and their attempts do not count. By default the
-        worker does not wait. When a ``with`` block exits, the worker waits for up to 8 seconds.
-        This limit lets a container exit after SIGTERM before the container runtime kills it.
+        Unfinished tasks are returned to the queue, and their attempts do not count. A task whose
+        only attempt has begun fails instead.
+
+        By default the worker does not wait. When a ``with`` block exits, it waits for up to 8
+        seconds, so that a container exits after SIGTERM before the container runtime kills it.
 
         Stopping a worker that has already stopped succeeds.
         """
@@ -268,7 +279,7 @@ class Assignment(JsonPayload):
     def _failure(self, error: BaseException) -> Op:
         # The worker itself interrupts the handler of a revoked task, which is not a failure.
         if self.reason is not None and isinstance(error, INTERRUPTIONS):
-            error = GiveBack()
+            error = Stopped()
         return self._op("worker_settle", self.token, json.dumps(self._worker._ending(self, error)))
 
     def __repr__(self) -> str:

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::Args;
 use pinfold_client::{Client, Error, ErrorKind, Outcome, SessionState};
-use pinfold_recipes::internal::wait_for_return_limit;
+use pinfold_recipes::internal::{settle_stopped_claim, wait_for_return_limit};
 use pinfold_recipes::{Claim, JobId, TaskQueue, max_payload};
 use pinfold_system::internal::{SIGNAL_COPY_WINDOW, StopRequests};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -199,7 +199,7 @@ async fn attempt(
     let limit = max_payload(client);
     let outcome = tokio::select! {
         biased;
-        () = wait_for_signals(signal_count, 2) => Err("received a second signal".to_owned()),
+        () = wait_for_signals(signal_count, 2) => Err("the worker got a second signal".to_owned()),
         (_, reason) = claim.lost() => Err(reason),
         outcome = pipes.communicate(&mut program, &claim.payload, limit) => Ok(outcome?),
     };
@@ -287,8 +287,8 @@ async fn settle(
             claim.fail(reason).await
         }
         Err(reason) => {
-            tracing::warn!(task = %claim.job, reason, "stopped the program; releasing the job");
-            claim.release().await
+            tracing::warn!(task = %claim.job, reason, "stopped the program; giving up the job");
+            settle_stopped_claim(claim, &reason).await
         }
     }
 }

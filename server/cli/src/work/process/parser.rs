@@ -88,14 +88,17 @@ mod tests {
         let forwarded = HandlerOutcome::Forwarded(JobId::parse("t-2").unwrap());
         let declined = HandlerOutcome::Declined { reason: "no".to_owned(), fallback: None };
         for (fields, outcome) in [
-            (r#""type":"give_back""#, HandlerOutcome::GivenBack),
+            (r#""type":"give_back""#, HandlerOutcome::Stopped),
+            (r#""type":"give_back","may_restart":true"#, HandlerOutcome::GivenBack),
             (r#""type":"forward","task":"t-2""#, forwarded),
             (r#""type":"failed","reason":"no","retryable":false,"delay_ms":null"#, failed),
             (r#""type":"failed","reason":"no","retryable":false,"declined":true"#, declined),
         ] {
             let line = format!(r#"{{"run":7,"elapsed_us":5,{fields}}}"#);
             let message = ChildMessage::parse(line.as_bytes(), false).unwrap();
-            assert_eq!(message.elapsed().is_none(), outcome == HandlerOutcome::GivenBack);
+            let is_given_back =
+                matches!(outcome, HandlerOutcome::GivenBack | HandlerOutcome::Stopped);
+            assert_eq!(message.elapsed().is_none(), is_given_back);
             let ChildMessage::Ended(ended) = message else { panic!("{line} is another message") };
             assert_eq!((ended.run, HandlerOutcome::from(ended.ending)), (7, outcome));
         }

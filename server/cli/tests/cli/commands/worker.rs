@@ -90,9 +90,14 @@ fn signal_during_a_claim_does_not_cost_the_task_its_attempt() {
     }
 }
 
-/// Starts a worker whose only job has one attempt. Returns it with the ID of the job's process.
-fn start_busy_worker(server: &Server, hosts: &str, script: &str) -> (Running, String) {
-    run(server, &["queue", "submit", "/q", "p", "--max-attempts", "1"]);
+/// Starts a worker whose only job has `attempts`. Returns it with the ID of the job's process.
+fn start_busy_worker(
+    server: &Server,
+    hosts: &str,
+    attempts: &str,
+    script: &str,
+) -> (Running, String) {
+    run(server, &["queue", "submit", "/q", "p", "--max-attempts", attempts]);
     let script = format!("echo $$ >&2; {script}");
     let options = ["queue", "work", "/q", "--tasks=1", "--session-timeout=40s", "--hosts", hosts];
     let mut command = pinfold(server, &options);
@@ -115,7 +120,7 @@ fn shell(script: &str) {
 #[test]
 fn copy_of_a_signal_lets_the_job_finish() {
     let server = server();
-    let (mut worker, _) = start_busy_worker(&server, &server.address(), "sleep 2");
+    let (mut worker, _) = start_busy_worker(&server, &server.address(), "1", "sleep 2");
     // Two equal signals could merge into one.
     shell(&format!("kill -TERM {0}; kill -INT {0}", worker.child.id()));
     assert_eq!(worker.status(), Some(0));
@@ -124,12 +129,19 @@ fn copy_of_a_signal_lets_the_job_finish() {
 
 #[test]
 fn job_returns_only_if_the_signal_that_ends_its_program_also_stops_the_worker() {
-    for (targets, state) in [("$w $p", "waiting"), ("$p $w", "waiting"), ("$p", "dead")] {
+    for (targets, attempts, parent, expected) in [
+        ("$w $p", "2", "tasks", r#""attempt":1"#),
+        ("$p $w", "2", "tasks", r#""attempt":1"#),
+        ("$p", "2", "tasks", r#""attempt":2"#),
+        ("$w $p", "1", "dead", "max_attempts is 1"),
+    ] {
         let server = server();
-        let (mut worker, program) = start_busy_worker(&server, &server.address(), "exec sleep 600");
+        let (mut worker, program) =
+            start_busy_worker(&server, &server.address(), attempts, "exec sleep 600");
         shell(&format!("w={} p={program}; kill -TERM {targets}", worker.child.id()));
         assert_eq!(worker.status(), Some(0));
-        assert_job_is(&server, state);
+        let record = run(&server, &["get", &format!("/q/{parent}/t-0000000000")]);
+        assert!(text(&record.stdout).contains(expected), "{record:?}");
     }
 }
 
@@ -137,7 +149,7 @@ fn job_returns_only_if_the_signal_that_ends_its_program_also_stops_the_worker() 
 fn unconfirmed_return_ends_with_status_75() {
     let server = server();
     let relay = Relay::to(&server.address()).unwrap();
-    let (mut worker, _) = start_busy_worker(&server, relay.address(), "exec sleep 600");
+    let (mut worker, _) = start_busy_worker(&server, relay.address(), "2", "exec sleep 600");
     relay.silence();
     while worker.child.try_wait().unwrap().is_none() {
         worker.signal("-TERM");

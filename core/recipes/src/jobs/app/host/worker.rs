@@ -13,6 +13,7 @@ use crate::jobs::app::host::AppHost;
 use crate::jobs::app::host::declarations::Declarations;
 use crate::jobs::app::host::provider::Provider;
 use crate::jobs::master::master::{Master, MasterOptions};
+use crate::jobs::settle::interruption::WORKER_STOPS;
 use crate::jobs::worker::assignment::WorkerOptions;
 use crate::jobs::worker::worker::{Worker, drain_for};
 
@@ -193,7 +194,8 @@ impl AppWorker {
     }
 
     /// Stops the master and the worker. Unfinished jobs return to the queue without using an
-    /// attempt. The call gives up with a warning after 2 s without a response, or after 10 s.
+    /// attempt, but a job whose only attempt has begun fails. The call gives up with a warning
+    /// after 2 s without a response, or after 10 s.
     ///
     /// # Errors
     /// Returns the error that had ended the worker or the master, if any.
@@ -265,7 +267,7 @@ async fn drain_within(worker: &Worker, grace: Duration, stragglers: Stragglers) 
         return true;
     }
 
-    let has_interrupted = worker.host().interrupt_handlers("the worker is stopping");
+    let has_interrupted = worker.host().interrupt_handlers(WORKER_STOPS);
     if stragglers != Stragglers::Awaited {
         return has_interrupted && drain(CLEANUP_TIME).await;
     }

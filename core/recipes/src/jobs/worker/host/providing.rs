@@ -6,10 +6,8 @@ use tokio::time::Instant;
 use super::HostHandle;
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::payload::max_payload;
-use crate::jobs::record::JobHead;
-use crate::jobs::settle::settlement::Settlement;
 use crate::jobs::worker::assignment::Assignment;
-use crate::jobs::worker::table::{JobTable, loss_settlement};
+use crate::jobs::worker::table::JobTable;
 use crate::lock::provided_hold::ProvidedHold;
 
 /// An ability that a worker provides. Dropping it cancels the handlers that still need it.
@@ -72,22 +70,20 @@ impl ProvidedAbility<'_> {
         self.host.held_jobs.wait_until(|table| !table.has_handlers_of(self.ability)).await;
     }
 
-    /// Cancels the running handlers. Each job returns to the queue once its handler has returned.
+    /// Cancels the running handlers. Each job is settled once its handler has returned.
     pub(crate) fn cancel_handlers(&self) {
-        let reason = format!("the worker no longer provides {:?}", self.ability);
-        self.interrupt(&reason, |_| Settlement::Returned);
+        self.interrupt(&format!("the worker no longer provides {:?}", self.ability));
     }
 
-    /// Cancels the running handlers because the hold was lost. A job with one attempt then fails.
+    /// Cancels the running handlers because the hold was lost.
     pub(crate) fn report_loss(&self, reason: &str) {
-        let reason = format!("the hold for {:?} has ended: {reason}", self.ability);
-        self.interrupt(&reason, loss_settlement);
+        self.interrupt(&format!("the hold for {:?} has ended: {reason}", self.ability));
     }
 
-    fn interrupt(&self, reason: &str, settle: fn(&JobHead) -> Settlement) {
+    fn interrupt(&self, reason: &str) {
         let HostHandle { held_jobs, events, .. } = self.host;
         if held_jobs.read(|table| table.has_handlers_of(self.ability)) {
-            let jobs = held_jobs.update(|it| it.interrupt_handlers_of(self.ability, settle));
+            let jobs = held_jobs.update(|it| it.interrupt_handlers_of(self.ability, reason));
             held_jobs.report_interruption(events, reason, jobs);
         }
     }

@@ -8,6 +8,7 @@ use super::HostHandle;
 use crate::base::payload::check_payload;
 use crate::base::session::claim_lost;
 use crate::jobs::record::DEFAULT_MAX_ATTEMPTS;
+use crate::jobs::settle::interruption::interruption_settlement;
 use crate::jobs::settle::reclaim::vanished_failure;
 use crate::jobs::settle::settlement::{Failure, Settlement};
 use crate::jobs::worker::assignment::JobRef;
@@ -67,6 +68,23 @@ impl HostHandle {
         self.settle(held, Settlement::Declined).await
     }
 
+    /// Releases a job whose called handler has been stopped, or fails it if it has only one
+    /// attempt. `why` completes "stopped because ...".
+    ///
+    /// # Errors
+    /// Returns the same errors as [`crate::Worker::release`].
+    pub async fn settle_stopped(&self, held: &impl JobRef, why: &str) -> Result<(), Error> {
+        match self.inspect(held, |held_job, _| interruption_settlement(&held_job.head, why)) {
+            Some(Settlement::Returned) => self.release(held).await,
+            Some(failure) => self.settle(held, failure).await,
+            // The job is lost, or the worker has interrupted it and chosen its settlement.
+            None => {
+                self.free_slot(held);
+                Err(self.not_held_error(held.job()))
+            }
+        }
+    }
+
     /// Starts to fail each running attempt as if the worker had vanished.
     pub(crate) fn fail_running_jobs(&self) {
         for job in self.held_jobs.read(JobTable::running_jobs) {
@@ -117,10 +135,12 @@ impl HostHandle {
         self.update_in_batch(|table| {
             // This must precede `free_slot`, because only a job whose handler still has its slot
             // can be resumed.
-            if table.has_interrupted()
-                && matches!(settlement, Settlement::Done(_) | Settlement::Forwarded(_))
-            {
-                table.resume(job, token);
+            if table.has_interrupted() {
+                match settlement {
+                    Settlement::Done(_) | Settlement::Forwarded(_) => table.resume(job, token),
+                    Settlement::Declined => table.allow_restart(job, token),
+                    _ => {}
+                }
             }
 
             let is_failure = matches!(settlement, Settlement::Failed(_));

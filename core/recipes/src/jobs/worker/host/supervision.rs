@@ -11,6 +11,7 @@ use crate::base::guard::{deadline, is_alive, safety_margin};
 use crate::base::session::has_ended;
 use crate::jobs::model::return_reason::ReturnReason;
 use crate::jobs::record::{Cause, DEFAULT_MAX_ATTEMPTS, ExclusiveSlots, JobHead};
+use crate::jobs::settle::interruption::interruption_settlement;
 use crate::jobs::settle::job_log;
 use crate::jobs::settle::settlement::{AttemptFailure, Settlement};
 use crate::jobs::worker::assignment::{Assignment, JobRef};
@@ -65,7 +66,7 @@ impl AttemptTerms {
             time_limit: duration(head.options.timeouts.start_to_close_ms),
             heartbeat: duration(head.options.timeouts.heartbeat_ms),
             is_last,
-            runs_once: head.options.max_attempts == Some(1),
+            runs_once: head.runs_once(),
             may_run_through_outage: head.may_run_through_outage(),
             is_suspect,
             needs_own_process: head.needs_own_process(),
@@ -125,13 +126,15 @@ impl HostHandle {
     }
 
     /// Reports all running jobs as revoked, and returns each to the queue once its slot is free.
-    /// Returns `false` if no job is running, or if [`HostHandle::outlast_outages`] was not called.
+    /// A job with [`AttemptTerms::runs_once`] fails instead. Returns `false` if no job is running,
+    /// or if [`HostHandle::outlast_outages`] was not called.
     ///
-    /// As in an outage, the worker still accepts the result of such a job. The caller must
-    /// therefore report none for a handler that has seen the revocation.
+    /// As in an outage, the worker still accepts the result or the release of such a job. For a
+    /// handler that has merely stopped, the caller must call [`HostHandle::settle_stopped`].
     pub fn interrupt_handlers(&self, reason: &str) -> bool {
+        let settle = |head: &JobHead| Some(interruption_settlement(head, reason));
         self.held_jobs.outlasts_outages.load(Ordering::Relaxed)
-            && self.held_jobs.interrupt(&self.events, reason, |_| Some(Settlement::Returned)) > 0
+            && self.held_jobs.interrupt(&self.events, reason, settle) > 0
     }
 
     /// Returns the time by which handlers must be dead unless a server responds. It is halfway

@@ -1,5 +1,6 @@
 //! Stops handlers while their assignments stay in place, so that no other attempt can start.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use pinfold_client::Client;
@@ -8,7 +9,9 @@ use tokio::time::Instant;
 use super::{JobTable, Stage};
 use crate::jobs::model::return_reason::ReturnReason;
 use crate::jobs::record::{JobHead, JobId};
+use crate::jobs::settle::interruption::{WORKER_STOPS, interruption_settlement};
 use crate::jobs::settle::settlement::{HeldJob, Settlement};
+use crate::jobs::worker::slots::AssignmentKey;
 
 /// An interrupted job whose handler has returned.
 pub(crate) struct StoppedJob {
@@ -81,6 +84,34 @@ impl JobTable {
             self.interrupted.remove(&entry.key());
             entry.stage = Stage::Running;
         }
+    }
+
+    /// Lets an interrupted job return to the queue even if it has only one attempt, because its
+    /// handler has given it back or has not been called.
+    pub(crate) fn allow_restart(&mut self, job: &JobId, token: Option<i64>) {
+        if let Some(entry) = self.entries.get_mut(job)
+            && token == Some(entry.held_job.czxid)
+            && let Stage::Interrupted(settlement) = &mut entry.stage
+        {
+            **settlement = Settlement::Returned;
+        }
+    }
+
+    /// Removes all jobs that are not being settled, because the worker stops. Returns the
+    /// settlement of each.
+    pub(crate) fn remove_for_stop(&mut self) -> BTreeMap<AssignmentKey, Settlement> {
+        let mut settlements = BTreeMap::new();
+        for job in self.open_jobs() {
+            let entry = &self.entries[&job];
+            let settlement = match &entry.stage {
+                Stage::Running => interruption_settlement(&entry.held_job.head, WORKER_STOPS),
+                Stage::Interrupted(settlement) => Settlement::clone(settlement),
+                _ => Settlement::Returned,
+            };
+            settlements.insert(entry.key(), settlement);
+            self.remove(&job);
+        }
+        settlements
     }
 
     pub(crate) fn has_interrupted(&self) -> bool {

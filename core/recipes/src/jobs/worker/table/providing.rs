@@ -3,20 +3,10 @@
 use super::{Entry, JobTable, Stage};
 use crate::base::failpoint::{Failpoint, is_planted};
 use crate::jobs::model::return_reason::ReturnReason;
-use crate::jobs::record::{Cause, DEFAULT_MAX_ATTEMPTS, JobHead, JobId};
-use crate::jobs::settle::settlement::{AttemptFailure, Settlement};
+use crate::jobs::record::JobId;
+use crate::jobs::settle::interruption::interruption_settlement;
+use crate::jobs::settle::settlement::Settlement;
 use crate::jobs::worker::provisions::Provisions;
-
-/// Returns the settlement of a job whose handler was running when its hold was lost.
-pub(crate) fn loss_settlement(head: &JobHead) -> Settlement {
-    if head.options.max_attempts != Some(1) {
-        return Settlement::Returned;
-    }
-    let reason = "stopped because its worker lost the hold for an ability that it needs, and not \
-                  started again because max_attempts is 1";
-    let failure = AttemptFailure::new(Cause::Vanished, reason.to_owned(), DEFAULT_MAX_ATTEMPTS);
-    Settlement::Failed(failure)
-}
 
 impl JobTable {
     pub(crate) fn provisions(&self) -> &Provisions {
@@ -83,14 +73,10 @@ impl JobTable {
     }
 
     /// Interrupts the running jobs that need a provided `ability`, like [`JobTable::interrupt`].
-    pub(crate) fn interrupt_handlers_of(
-        &mut self,
-        ability: &str,
-        settle: impl Fn(&JobHead) -> Settlement,
-    ) -> Vec<(JobId, i64)> {
+    pub(crate) fn interrupt_handlers_of(&mut self, ability: &str, why: &str) -> Vec<(JobId, i64)> {
         let handlers: Vec<_> = self.provisions.handlers(ability, &self.slots).cloned().collect();
         let interrupt = |(token, job)| {
-            let settlement = settle(&self.find(&job, Some(token))?.0.head);
+            let settlement = interruption_settlement(&self.find(&job, Some(token))?.0.head, why);
             self.interrupt_job(&job, settlement, ReturnReason::HoldEnded)?;
             Some((job, token))
         };
@@ -101,8 +87,9 @@ impl JobTable {
     /// A handler can notice the loss before the worker does, for example as a rejected token.
     pub(crate) fn excuse_failure(&mut self, job: &JobId, token: Option<i64>) -> Option<Settlement> {
         let head = &self.find(job, token)?.0.head;
-        let settlement =
-            self.provisions.has_lost(&head.options.needs).then(|| loss_settlement(head))?;
+        let why = "the worker has lost the hold for an ability that the job needs";
+        let has_lost = self.provisions.has_lost(&head.options.needs);
+        let settlement = has_lost.then(|| interruption_settlement(head, why))?;
         self.set_return_reason(job, token, ReturnReason::HoldEnded);
         Some(settlement)
     }

@@ -14,10 +14,12 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 use super::WorkerLoop;
+use crate::base::failpoint::{Failpoint, is_planted};
 use crate::base::guard::{is_alive, wait_for_session_lapse};
 use crate::base::session::has_ended;
-use crate::jobs::record::{Cause, DEFAULT_MAX_ATTEMPTS, JobHead};
-use crate::jobs::settle::settlement::{AttemptFailure, Settlement};
+use crate::jobs::record::JobHead;
+use crate::jobs::settle::interruption::interruption_settlement;
+use crate::jobs::settle::settlement::Settlement;
 use crate::jobs::worker::table::{JobTable, StoppedJob};
 
 /// How often a worker checks whether an outage has ended. A late response changes no session state,
@@ -26,16 +28,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Returns the settlement of a job whose handler an outage stops, or `None` if it continues.
 fn outage_settlement(head: &JobHead) -> Option<Settlement> {
-    if head.may_run_through_outage() {
-        return None;
-    }
-    if head.options.max_attempts != Some(1) {
-        return Some(Settlement::Returned);
-    }
-    let reason = "stopped during an outage because of max_running, skip_overlap or its key, and \
-                  not started again because max_attempts is 1";
-    let failure = AttemptFailure::new(Cause::Vanished, reason.to_owned(), DEFAULT_MAX_ATTEMPTS);
-    Some(Settlement::Failed(failure))
+    let why = "max_running, skip_overlap or its key forbids running through an outage";
+    (!head.may_run_through_outage()).then(|| interruption_settlement(head, why))
 }
 
 impl WorkerLoop {
@@ -73,9 +67,12 @@ impl WorkerLoop {
                 let stopped = table.take_interrupted();
                 if stopped.is_some() || !table.has_interrupted() { Some(stopped) } else { None }
             });
-            let Some(StoppedJob { held_job, client, settlement }) = stopped.await else {
+            let Some(StoppedJob { held_job, client, mut settlement }) = stopped.await else {
                 continue;
             };
+            if is_planted(&client, Failpoint::RestartOnlyAttempt) {
+                settlement = Settlement::Returned;
+            }
             let held_jobs = Arc::clone(&self.held_jobs);
             tokio::spawn(async move {
                 // No master withdraws a started job from a live worker, so we must not give up.

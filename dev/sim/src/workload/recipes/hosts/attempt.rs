@@ -120,9 +120,13 @@ impl<A: Application> Attempt<A> {
     }
 
     async fn settle(&self, ending: Ending) {
-        let Attempt { host, app, offer, .. } = self;
+        let Attempt { user, host, app, offer, .. } = self;
         match ending {
             Ending::Returned(outcome) => {
+                if matches!(outcome, HandlerOutcome::GivenBack | HandlerOutcome::Forwarded(_)) {
+                    let task = offer.task.as_str();
+                    user.recorder.with(|checks| checks.recipes.handlers.on_given_back(task));
+                }
                 let is_stored = host.finish(offer, outcome).await.is_ok();
                 app.on_end(offer, if is_stored { AttemptEnd::Settled } else { AttemptEnd::Lost });
             }
@@ -139,7 +143,7 @@ impl<A: Application> Attempt<A> {
             }
             Ending::Fenced => {
                 app.on_end(offer, AttemptEnd::Interrupted);
-                drop(host.release(offer).await);
+                drop(host.settle_stopped(offer, "no server responded in time").await);
             }
         }
     }
