@@ -91,7 +91,8 @@ class LeaderElection(_recipes.LeaderElection):
 
         # asyncio:
         ``work`` has ended only when its calls of ``asyncio.to_thread`` and ``run_in_executor`` have
-        returned, except those that it has given up, as with ``wait_for``. Subprocesses and the
+        returned, except those that it has given up, as with ``wait_for``. A call that another task
+        still awaits delays only a stop or an error, for up to 30 seconds. Subprocesses and the
         threads of anyio are not waited for.
 
         # both:
