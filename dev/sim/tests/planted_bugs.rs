@@ -177,6 +177,11 @@ fn second_start_of_an_interrupted_single_attempt_is_caught() {
 }
 
 #[test]
+fn retry_beside_a_lingering_handler_is_caught() {
+    assert_caught(JOBS, 200, "ignore-lingering-jobs", "that lingers after its time limit");
+}
+
+#[test]
 fn planted_retry_bugs_are_caught() {
     for (name, expected) in [
         ("rerun-returned-handler", "which had returned the output"),

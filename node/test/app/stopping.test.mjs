@@ -86,23 +86,22 @@ test("an outage uses no attempt, and does not stop a last attempt", async (t) =>
   assert.deepEqual(starts.sort(), ["first", "first", "last"]);
 });
 
-extended("a retry waits for the handler that timed out, but not forever", async (t) => {
-  const app = new App(`/overlap-${process.pid}`, { hosts });
+test("a retry waits for the handler that timed out", async (t) => {
+  const [app, events] = [new App(`/overlap-${process.pid}`, { hosts }), new EventEmitter()];
   t.after(() => app.close({ graceMs: 0 }));
-  const handler = async (hangs) => {
-    const { attempt, signal } = currentTask();
-    if (attempt > 1) return hasReturned;
-    await once(signal, "abort");
-    await (hangs ? once(t.signal, "abort") : sleep(500));
+  let hasReturned = false;
+  const handler = async () => {
+    if (currentTask().attempt > 1) return hasReturned;
+    await once(events, "released");
     hasReturned = true;
   };
-  let hasReturned;
   const task = app.task("export", handler, { timeLimitMs: 300, initialBackoffMs: 0 });
   await app.worker();
-  for (const hangs of [false, true]) {
-    hasReturned = false;
-    assert.equal(await (await task.submit(hangs)).result(), !hangs);
-  }
+  const job = await task.submit();
+  const isDecided = ({ state, waitsFor }) => state === "done" || /last attempt/.test(waitsFor);
+  while (!isDecided(await job.status())) await sleep(10);
+  events.emit("released");
+  assert.equal(await job.result(), true);
 });
 
 const dir = project({

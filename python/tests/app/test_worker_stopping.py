@@ -133,20 +133,18 @@ def test_outage_uses_no_attempt_and_does_not_stop_a_last_attempt() -> None:
         app.close()
 
 
-@pytest.mark.parametrize("hangs", [False, True])
-def test_retry_waits_for_the_handler_that_timed_out(hosts: str, hangs: bool) -> None:
-    app, released, returned = pinfold.App("/overlap", hosts), threading.Event(), []
+def test_retry_waits_for_the_handler_that_timed_out(hosts: str) -> None:
+    app, released = pinfold.App("/overlap", hosts), threading.Event()
 
     @app.task(time_limit=0.3, initial_backoff=0)
-    def export() -> list[int]:
-        task = pinfold.current_task()
-        if task.attempt == 1:
-            task.wait_cancelled()
-            released.wait(PATIENCE if hangs else 0.5)
-        returned.append(task.attempt)
-        return returned
+    def export() -> bool:
+        return released.wait(PATIENCE if pinfold.current_task().attempt == 1 else 0)
 
     with app.worker():
-        assert export.submit().result(PATIENCE) == ([2] if hangs else [1, 2])
+        job = export.submit()
+        while "work of its last attempt" not in (status := job.status()).waits_for:
+            assert status.state not in ("done", "dead")
+            time.sleep(0.01)
         released.set()
+        assert job.result(PATIENCE) is True
     app.close()

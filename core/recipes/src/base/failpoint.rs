@@ -96,6 +96,8 @@ pub(crate) enum Failpoint {
     RetryDropsLimit,
     /// Keeps a worker from reporting the jobs of revoked handlers that are still running.
     HideCancelledHandlers,
+    /// Lets a master assign a job that a worker lists as lingering.
+    IgnoreLingeringJobs,
     /// Treats an input as missing once its result is deleted, even for `after`.
     AfterNeedsResult,
     /// Deletes a job that has no result without recording that.
@@ -178,6 +180,7 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::RetryIgnoresOverlap => "retry-ignores-overlap",
         Failpoint::RetryDropsLimit => "retry-drops-limit",
         Failpoint::HideCancelledHandlers => "hide-cancelled-handlers",
+        Failpoint::IgnoreLingeringJobs => "ignore-lingering-jobs",
         Failpoint::CancelDeletesAssignment => "cancel-deletes-assignment",
         Failpoint::OutageIgnoresSuccessors => "outage-ignores-successors",
         Failpoint::KeepSparedKey => "keep-spared-key",

@@ -467,6 +467,25 @@ impl Backlog {
         }
     }
 
+    /// Gives a job more time to start, unless it has already missed its start deadline.
+    pub(crate) fn extend_start_deadline(&mut self, job: CompactId, extension: Duration) {
+        if let Some(metadata) = self.slots.get_mut(job).and_then(Slot::metadata_mut)
+            && metadata.expires != Moment::NEVER
+            && !metadata.has_expired
+        {
+            let is_watched = self.expiring.remove((metadata.expires, job)).is_some();
+            metadata.expires = metadata.expires.plus(extension);
+            if is_watched {
+                self.expiring.add((metadata.expires, job));
+            }
+        }
+    }
+
+    /// Returns `true` if the next call of [`Backlog::tick`] would expire a job.
+    pub(crate) fn has_due_start_deadline(&self, now: Instant) -> bool {
+        self.expiring.first_key().is_some_and(|(at, _)| at <= Moment::from(now))
+    }
+
     /// Returns `true` if a job waits for a time on the servers' clock.
     pub(crate) fn needs_clock(&self) -> bool {
         self.delayed.needs_clock()

@@ -365,6 +365,16 @@ impl Limiter {
         }
     }
 
+    /// Counts an assigned job as a lingering handler of `worker`, until the next call of
+    /// [`Limiter::set_lingering`] shows whether it is one.
+    pub(crate) fn presume_lingering(&mut self, job: &JobId, worker: &str) {
+        let keys = self.assigned.get(job).into_iter().flat_map(LimitedAssignment::keys);
+        for key in keys.cloned().collect::<Vec<_>>() {
+            self.take_slot(&key);
+            self.lingering.entry(worker.to_owned()).or_default().push(key);
+        }
+    }
+
     /// Frees the slots of a worker's revoked handlers after a delay, in which the worker may
     /// register again.
     pub(crate) fn on_worker_left(&mut self, worker: &str, now: Instant) {

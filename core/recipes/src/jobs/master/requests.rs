@@ -365,9 +365,13 @@ impl<'a> Requests<'a> {
 
     fn read_worker(&self, worker: String) -> Request {
         let pending = self.client.get(&self.layout.worker(&worker));
+        let ignores_lingering = is_planted(self.client, Failpoint::IgnoreLingeringJobs);
         Box::pin(async move {
             let found = none_if_missing(pending.await);
-            let outcome = found.map(|found| found.and_then(|(data, _)| worker_head(&data)));
+            let mut outcome = found.map(|found| found.and_then(|(data, _)| worker_head(&data)));
+            if ignores_lingering && let Ok(Some(head)) = &mut outcome {
+                head.lingering_jobs.clear();
+            }
             Reply::WorkerRead { worker, outcome }
         })
     }

@@ -8,6 +8,7 @@
 //! reply to finish an operation that this master started.
 
 mod action;
+mod lingering;
 mod owners;
 mod planning;
 mod scan;
@@ -19,6 +20,7 @@ use pinfold_client::EventKind;
 use tokio::time::Instant;
 
 pub(crate) use self::action::{Action, AssignFailure};
+use self::lingering::LingeringJobs;
 use self::owners::Owners;
 pub(crate) use self::scan::{FoundAssignment, ListedAssignment, QueueSnapshot};
 use crate::jobs::layout::QueueNode;
@@ -61,6 +63,7 @@ pub(crate) struct Scheduler {
     /// Whether the workers' abilities or the held tasks have changed since the last plan.
     has_service_changed: bool,
     limiter: Limiter,
+    lingering: LingeringJobs,
     deadlines: Deadlines,
     /// The time from which the master has missed events, once it has lost its connection.
     disconnected_at: Option<Instant>,
@@ -124,6 +127,7 @@ impl Scheduler {
             tasks: TaskControls::default(),
             has_service_changed: true,
             limiter: Limiter::new(now),
+            lingering: LingeringJobs::new(now),
             deadlines: Deadlines::default(),
             disconnected_at: None,
             ranking: None,
@@ -148,6 +152,9 @@ impl Scheduler {
 
     /// Fires all timers that have expired.
     pub(crate) fn tick(&mut self, out: &mut Vec<Action>) {
+        if self.backlog.has_due_start_deadline(self.now) {
+            self.credit_waits();
+        }
         out.extend(self.backlog.tick(self.now).into_iter().map(Action::Expire));
         let writes = self.limiter.tick(self.now);
         out.extend(
@@ -185,6 +192,7 @@ impl Scheduler {
 
     fn revoke(&mut self, overdue: Overdue, out: &mut Vec<Action>) {
         self.limiter.on_revoked(&overdue.job);
+        self.lingering.on_revoked(&overdue.job);
         out.push(Action::ReclaimOverdue(overdue));
     }
 
@@ -323,12 +331,19 @@ impl Scheduler {
     /// Frees what a deleted assignment occupied.
     fn end_assignment(&mut self, worker: &str, job: &JobId) {
         let mut is_assigned_again = false;
+        let mut is_unread = false;
         if let Some(state) = self.workers.states.get_mut(worker) {
             state.assigned.remove(job);
             state.vacate(job);
             is_assigned_again = state.pending.contains_key(job);
+            // A job that is done has no owner by now.
+            is_unread = state.reads > 0 && self.owners.current(job) == Some(worker);
         }
+        self.await_listing(worker, job, is_unread);
         if !is_assigned_again {
+            if is_unread {
+                self.limiter.presume_lingering(job, worker);
+            }
             self.limiter.on_assignment_deleted(job, worker, self.now);
         }
         if self.is_owner(worker, job) {
@@ -444,6 +459,7 @@ impl Scheduler {
             self.ranking = None;
         }
         self.limiter.on_worker_left(&worker, self.now);
+        self.set_lingering_jobs(&worker, &[]);
         out.push(Action::Emit(MasterEvent::WorkerLeft { worker: worker.clone() }));
 
         let mut jobs: Vec<JobId> = state.assigned.into_iter().collect();
@@ -483,6 +499,9 @@ impl Scheduler {
         head: Option<WorkerHead>,
         out: &mut Vec<Action>,
     ) {
+        if let Some(head) = head.as_ref().filter(|_| self.workers.states.contains_key(worker)) {
+            self.set_lingering_jobs(worker, &head.lingering_jobs);
+        }
         let Some(state) = self.workers.states.get_mut(worker) else { return };
         state.reads = state.reads.saturating_sub(1);
         let Some(head) = head else { return };
@@ -497,7 +516,12 @@ impl Scheduler {
 
     /// Records the result of reading a job. `ready` is `None` if the job no longer exists or must
     /// be skipped.
-    pub(crate) fn on_job_read(&mut self, job: &JobId, generation: u64, ready: Option<Ready>) {
+    pub(crate) fn on_job_read(&mut self, job: &JobId, generation: u64, mut ready: Option<Ready>) {
+        // A new master must not count the wait so far towards the job's start deadline.
+        if let Some(ready) = ready.as_mut().filter(|_| self.lingering.holds_back_id(job, self.now))
+        {
+            ready.age = Duration::ZERO;
+        }
         if let Some(Ready { head, .. }) = &ready
             && self.backlog.is_new_arrival(job, generation)
         {

@@ -125,6 +125,10 @@ pub(crate) fn delivery_timeout(timeouts: Timeouts) -> Duration {
 /// responsive worker needs less than a second.
 pub(crate) const REPORT_DELAY: Duration = Duration::from_secs(2);
 
+/// The longest time for which a job waits for the work of an earlier attempt. That work may hang,
+/// and only the retry can then finish the job.
+pub(crate) const LINGERING_LIMIT: Duration = Duration::from_secs(30);
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};

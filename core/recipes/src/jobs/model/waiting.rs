@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use crate::jobs::model::job::FoundJob;
+use crate::jobs::model::offers::LINGERING_LIMIT;
 use crate::jobs::model::state::Standing;
+use crate::jobs::record::compact::CompactId;
 use crate::jobs::record::key_limit::{CountedLimit, KeyLimit};
 use crate::jobs::record::needs::Needs;
 use crate::jobs::record::task_control::TaskControl;
@@ -185,7 +187,7 @@ pub(crate) fn explain(
             })
         }
         Standing::Delayed { .. } => WaitReason::expected("the job is not due yet"),
-        Standing::Due { .. } => explain_due(head, workforce, restrictions),
+        Standing::Due { .. } => explain_due(found, workforce, restrictions),
         Standing::Offered => WaitReason::expected("the worker has not started the job yet"),
         Standing::Orphaned { .. } => {
             WaitReason::expected("the worker has vanished, and the job has not been reclaimed yet")
@@ -195,7 +197,8 @@ pub(crate) fn explain(
     })
 }
 
-fn explain_due(head: &JobHead, workforce: &Workforce, restrictions: &Restrictions) -> WaitReason {
+fn explain_due(found: &FoundJob, workforce: &Workforce, restrictions: &Restrictions) -> WaitReason {
+    let head = &found.head;
     let Workforce { is_paused, has_master, registered, workers } = workforce;
     let can_run =
         |worker: &&RegisteredWorker| head.options.needs.are_met_by(&worker.head.abilities);
@@ -208,6 +211,9 @@ fn explain_due(head: &JobHead, workforce: &Workforce, restrictions: &Restriction
     let has_limit = head.options.key_limit.is_some() || !restrictions.control.limit().is_empty();
     let reached_limit = restrictions.explain_limits(head);
     let has_handler = |worker: &&RegisteredWorker| head.awaits_handler([&worker.head].into_iter());
+    let has_work = |worker: &&RegisteredWorker| {
+        CompactId::of(&found.id).is_some_and(|job| worker.head.lingering_jobs.contains(&job))
+    };
 
     if *is_paused {
         WaitReason::expected("the queue is paused")
@@ -231,6 +237,11 @@ fn explain_due(head: &JobHead, workforce: &Workforce, restrictions: &Restriction
         )
     } else if let Some(worker) = workers.iter().find(has_handler) {
         WaitReason::restarting(&worker.id)
+    } else if let Some(RegisteredWorker { id, .. }) = workers.iter().find(has_work) {
+        WaitReason::expected(format!(
+            "the job waits up to {LINGERING_LIMIT:?} for the work of its last attempt on \
+             worker {id}"
+        ))
     } else if let Some(reason) = reached_limit {
         WaitReason::expected(reason)
     } else if knows_all && all(|worker| worker.is_paused || worker.is_full()) {

@@ -31,7 +31,8 @@ use crate::jobs::worker::settler::Settlements;
 use crate::jobs::worker::start::Start;
 use crate::jobs::worker::table::{Handover, JobTable};
 
-/// How long an attempt waits for the handler of an earlier one. A job that hangs must be retried.
+/// How long after its revocation a handler keeps its job from starting again on the same worker.
+/// A master can assign the job before it has seen the handler in the worker's registration.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A host's handle to the jobs of a worker. It does not keep the worker running.
@@ -147,10 +148,7 @@ impl HostHandle {
     /// Returns `true` if the handler of an earlier attempt of `job` still has time to return. A
     /// host that cannot kill handlers then releases the job, so that the two do not overlap.
     pub fn must_wait(&self, job: &JobId) -> bool {
-        if !self.has_revoked_handlers() {
-            return false;
-        }
-        let waited = self.held_jobs.update(|table| table.await_revoked_handler(job));
+        let waited = self.held_jobs.read(|table| table.revoked_at(job)).map(|at| at.elapsed());
         if waited >= Some(RETURN_TIMEOUT) {
             tracing::warn!(
                 task = %job,

@@ -26,10 +26,17 @@ enum Occupant {
     /// A job that the application has received, and must answer by this time.
     Offer(Instant),
     Handler,
-    /// The handler of a job that was revoked at this time.
-    RevokedHandler(Instant),
+    /// The handler of a job that was revoked.
+    RevokedHandler,
     /// The handler of a revoked job that did not return in time.
     LingeringHandler,
+}
+
+/// The revocation of a job whose handler is still running.
+#[derive(Debug)]
+struct Revocation {
+    at: Instant,
+    limit_keys: LimitKeys,
 }
 
 /// The slots of one worker.
@@ -39,10 +46,7 @@ pub(crate) struct Slots {
     taken: BTreeMap<AssignmentKey, Occupant>,
     /// The jobs that wait in another process for their handlers' calls.
     queued: FxHashSet<AssignmentKey>,
-    /// The limit keys of each revoked handler.
-    limit_keys: BTreeMap<AssignmentKey, LimitKeys>,
-    /// For each revoked handler, the time since which a later attempt of its job has waited.
-    awaited_since: BTreeMap<AssignmentKey, Option<Instant>>,
+    revoked: BTreeMap<AssignmentKey, Revocation>,
     lingering_handlers: usize,
     /// Whether the master may have assigned more jobs than `capacity`. This is set when the worker
     /// reduces its capacity or starts to prefetch, and is never cleared.
@@ -55,8 +59,7 @@ impl Slots {
             capacity: capacity as usize,
             taken: BTreeMap::new(),
             queued: FxHashSet::default(),
-            limit_keys: BTreeMap::new(),
-            awaited_since: BTreeMap::new(),
+            revoked: BTreeMap::new(),
             lingering_handlers: 0,
             may_be_exceeded: false,
         }
@@ -141,7 +144,7 @@ impl Slots {
     }
 
     fn occupy(&mut self, key: AssignmentKey, occupant: Occupant) {
-        if self.awaited_since.contains_key(&key) {
+        if self.revoked.contains_key(&key) {
             self.free(&key);
         }
         self.taken.insert(key, occupant);
@@ -150,22 +153,20 @@ impl Slots {
     /// Records that a running handler has lost its job.
     pub(crate) fn revoke(&mut self, key: &AssignmentKey, limit_keys: LimitKeys, now: Instant) {
         if let Some(occupant @ Occupant::Handler) = self.taken.get_mut(key) {
-            *occupant = Occupant::RevokedHandler(now);
+            *occupant = Occupant::RevokedHandler;
             self.queued.remove(key);
-            self.awaited_since.insert(key.clone(), None);
-            self.limit_keys.insert(key.clone(), limit_keys);
+            self.revoked.insert(key.clone(), Revocation { at: now, limit_keys });
         }
     }
 
     pub(crate) fn has_revoked_handlers(&self) -> bool {
-        !self.awaited_since.is_empty()
+        !self.revoked.is_empty()
     }
 
-    /// Returns how long `job` has waited for its latest revoked handler, if that is still running.
-    /// The wait begins with the first call.
-    pub(crate) fn await_revoked_handler(&mut self, job: &JobId, now: Instant) -> Option<Duration> {
-        let (_, since) = self.awaited_since.iter_mut().rfind(|((_, other), _)| other == job)?;
-        Some(now.duration_since(*since.get_or_insert(now)))
+    /// Returns when `job` was last revoked from a handler that is still running.
+    pub(crate) fn revoked_at(&self, job: &JobId) -> Option<Instant> {
+        let (_, revocation) = self.revoked.iter().rfind(|((_, other), _)| other == job)?;
+        Some(revocation.at)
     }
 
     /// Returns the limit keys of the lingering handlers that are not ignored. The keys of their
@@ -175,7 +176,7 @@ impl Slots {
         &self,
         is_ignored: impl Fn(&AssignmentKey) -> bool + Clone,
     ) -> impl Iterator<Item = &String> {
-        let keys = self.limit_keys.iter();
+        let keys = self.revoked.iter().map(|(key, revocation)| (key, &revocation.limit_keys));
         let keys = keys.filter(move |(key, _)| self.is_lingering(key) && !is_ignored(key));
         let own = keys.clone().flat_map(|(_, [own, _])| own);
         own.chain(keys.flat_map(|(_, [_, task])| task))
@@ -183,13 +184,12 @@ impl Slots {
 
     /// Returns the jobs of the lingering handlers.
     pub(crate) fn lingering_jobs(&self) -> impl Iterator<Item = &JobId> {
-        self.awaited_since.keys().filter(|key| self.is_lingering(key)).map(|(_, job)| job)
+        self.revoked.keys().filter(|key| self.is_lingering(key)).map(|(_, job)| job)
     }
 
     pub(crate) fn free(&mut self, key: &AssignmentKey) {
         self.queued.remove(key);
-        self.limit_keys.remove(key);
-        self.awaited_since.remove(key);
+        self.revoked.remove(key);
         if self.taken.remove(key) == Some(Occupant::LingeringHandler) {
             self.lingering_handlers -= 1;
         }
@@ -210,9 +210,9 @@ impl Slots {
     /// Returns the jobs whose handlers have just begun to linger.
     pub(crate) fn tick(&mut self, now: Instant) -> Vec<JobId> {
         let mut lingering = Vec::new();
-        for ((_, job), occupant) in &mut self.taken {
-            if let Occupant::RevokedHandler(since) = *occupant
-                && now.duration_since(since) >= REVOCATION_GRACE
+        for (key @ (_, job), Revocation { at, .. }) in &self.revoked {
+            if let Some(occupant @ Occupant::RevokedHandler) = self.taken.get_mut(key)
+                && now.duration_since(*at) >= REVOCATION_GRACE
             {
                 *occupant = Occupant::LingeringHandler;
                 self.lingering_handlers += 1;
@@ -230,13 +230,12 @@ impl Slots {
             match occupant {
                 Occupant::Offer(_) => {}
                 Occupant::Handler => queued += usize::from(self.queued.contains(key)),
-                Occupant::RevokedHandler(_) | Occupant::LingeringHandler => revoked.push(key),
+                Occupant::RevokedHandler | Occupant::LingeringHandler => revoked.push(key),
             }
         }
 
         assert_eq!(self.queued.len(), queued, "the queued jobs");
-        assert_eq!(Vec::from_iter(self.limit_keys.keys()), revoked, "the handlers with limit keys");
-        assert_eq!(Vec::from_iter(self.awaited_since.keys()), revoked, "the revoked handlers");
+        assert_eq!(Vec::from_iter(self.revoked.keys()), revoked, "the revoked handlers");
         assert_eq!(
             self.lingering_handlers,
             self.lingering_jobs().count(),

@@ -271,9 +271,9 @@ impl JobTable {
         self.slots.has_revoked_handlers()
     }
 
-    /// See [`Slots::await_revoked_handler`].
-    pub(crate) fn await_revoked_handler(&mut self, job: &JobId) -> Option<Duration> {
-        self.slots.await_revoked_handler(job, Instant::now())
+    /// See [`Slots::revoked_at`].
+    pub(crate) fn revoked_at(&self, job: &JobId) -> Option<Instant> {
+        self.slots.revoked_at(job)
     }
 
     /// Returns a job if it is held, matches `token` and is not being settled.

@@ -50,6 +50,8 @@ pub(super) struct Assignment {
     worker: String,
     /// The latest header.
     pub(super) head: Value,
+    /// The time of the log entry that has last written it, in milliseconds since the Unix epoch.
+    pub(super) written_ms: i64,
     pub(super) end: Option<End>,
 }
 
@@ -113,7 +115,8 @@ impl Assignments {
                 (&["assign", worker, task], Created | DataChanged) => {
                     let Some(head) = read_head(state, &event.path) else { continue };
                     let token = *self.tokens.entry(task.to_owned()).or_insert(applied.zxid);
-                    let assignment = Assignment { worker: worker.to_owned(), head, end: None };
+                    let (worker, written_ms) = (worker.to_owned(), entry.time_ms);
+                    let assignment = Assignment { worker, head, written_ms, end: None };
                     self.all.insert((token, task.to_owned()), assignment);
                 }
                 (&["assign", _, task], Deleted) => self.end(root, task, entry.time_ms, state),

@@ -4,7 +4,7 @@
 //! its debounce, or of its schedule. An `on_failure` job must not start beside the handler that has
 //! failed. `max_running` and a worker's capacity count handlers. No task returns to the queue while
 //! its handler runs. The handler of a job with one attempt is called once, unless it gives the job
-//! back.
+//! back. After a time limit, the retry waits for a lingering handler for up to 30 s.
 
 use std::collections::BTreeMap;
 
@@ -17,6 +17,9 @@ use crate::world::network::HostId;
 
 /// The time within which a worker reports the handler of a revoked task, in milliseconds.
 const REPORT_MS: i64 = 1_000;
+
+/// The time for which a retry waits for a handler that its worker lists, in milliseconds.
+const LINGERING_MS: i64 = 30_000;
 
 /// The way in which a process runs its handlers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,6 +52,8 @@ pub(crate) struct Handler {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Rule {
     Job,
+    /// The handler has exceeded a time limit, and has lingered for less than [`LINGERING_MS`].
+    Retry,
     Key,
     Schedule,
     OnFailure,
@@ -110,7 +115,8 @@ impl HandlerChecks {
         (log, now_ms): (&Assignments, u64),
     ) -> Result<(), String> {
         let (task, Handler { host, capacity, .. }) = (&id.1, handler);
-        let Assignment { head, .. } = log.get(id).ok_or(format!("{task} runs unassigned"))?;
+        let Assignment { head, written_ms, .. } =
+            log.get(id).ok_or(format!("{task} runs unassigned"))?;
         let earlier = self.running.insert(id.clone(), Running { handler, lineage, function_limit });
         verify!(earlier.is_none(), "one assignment of {task} has two handlers")?;
         self.check_single_attempt(id, log)?;
@@ -129,6 +135,10 @@ impl HandlerChecks {
             let is_rival = |other: &AssignmentId, running: &Running, other_head: &Value| match rule
             {
                 Rule::Job => running.lineage.job == *job,
+                Rule::Retry => {
+                    let end = log.get(other).and_then(|it| it.end);
+                    other.1 == *task && end.is_some_and(|end| written_ms - end.at_ms < LINGERING_MS)
+                }
                 Rule::Key => key.is_some_and(|key| other_head["key"] == key),
                 Rule::Schedule => is_scheduled(head) && is_scheduled(other_head),
                 Rule::OnFailure => {
@@ -142,13 +152,14 @@ impl HandlerChecks {
             let others = self.running.iter().filter(|(other, running)| {
                 *other != id
                     && log.get(other).is_some_and(|it| is_rival(other, running, &it.head))
-                    && counts(id)
+                    && (rule == Rule::Retry || counts(id))
                     && counts(other)
             });
             others.map(|(other, _)| self.describe(other, log)).collect::<Vec<_>>()
         };
         for (rule, relation) in [
             (Rule::Job, "of its own job"),
+            (Rule::Retry, "that lingers after its time limit"),
             (Rule::Key, "with its key"),
             (Rule::Schedule, "of its schedule"),
             (Rule::OnFailure, "whose failure it handles"),
@@ -196,14 +207,21 @@ impl HandlerChecks {
                 && !log.has_worker_left(id)
                 && !log.has_master_changed(end.at_ms, REPORT_MS);
             let is_cancelled = end.cause == EndCause::Cancellation && !is_marked(&assignment.head);
-            return is_reported && (rule == Rule::KeyLimit || (rule == Rule::Job && is_cancelled));
+            return is_reported
+                && match rule {
+                    Rule::KeyLimit => true,
+                    Rule::Job => is_cancelled,
+                    Rule::Retry => end.cause == EndCause::TimeLimit,
+                    _ => false,
+                };
         }
         match handler.kind {
+            _ if rule == Rule::Retry => false,
             HostKind::Claimer | HostKind::Plain => !log.has_worker_left(id),
             _ if !log.has_session_ended(id) => true,
             _ if handler.outlasts_outages => match rule {
                 Rule::Job => assignment.end.is_none_or(|end| end.is_requeued),
-                Rule::OnFailure => false,
+                Rule::Retry | Rule::OnFailure => false,
                 Rule::FunctionLimit => function_limit.is_some_and(|max| max > 0),
                 Rule::Key | Rule::Schedule | Rule::KeyLimit => true,
             },

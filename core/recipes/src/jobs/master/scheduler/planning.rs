@@ -11,6 +11,7 @@ use crate::jobs::master::strategy::Strategy;
 use crate::jobs::master::workers::{AssignmentTerms, Eligible, choose};
 use crate::jobs::model::placement::RECONSIDER_INTERVAL;
 use crate::jobs::record::JobId;
+use crate::jobs::record::compact::CompactId;
 
 /// The longest time for which the scheduler assigns nothing because it is still reading the
 /// priorities of the waiting jobs, or the payloads of the first ones.
@@ -27,7 +28,7 @@ enum Match {
     Declined,
     /// A capable worker has room, but may not receive this job yet.
     Deferred,
-    /// The job must not start beside a cancelled handler that is still running.
+    /// The job must not start beside the work of an earlier attempt, or of the job it follows.
     Overlapping(JobId),
     /// The job's record must be read again.
     Uncached,
@@ -205,8 +206,11 @@ impl Scheduler {
         };
 
         let heads = self.workers.states.values().filter_map(|state| state.head.as_ref());
-        let follows = ready.head.scheduling.follows;
-        if follows.is_some_and(|job| self.owners.current(&job.expand()).is_some())
+        let is_working = |job: CompactId| {
+            self.owners.current(&job.expand()).is_some() || self.lingering.holds_back(job, self.now)
+        };
+        if ready.head.scheduling.follows.is_some_and(is_working)
+            || self.lingering.holds_back_id(&ready.job, self.now)
             || ready.head.awaits_handler(heads)
         {
             return Match::Overlapping(ready.job.clone());

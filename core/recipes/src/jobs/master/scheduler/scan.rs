@@ -103,6 +103,7 @@ impl Scheduler {
             backlog: scan.backlog,
             tasks: TaskControls::new(scan.controls),
             is_paused: scan.is_paused,
+            lingering: before.lingering.resume(now),
             ..Scheduler::new(now)
         };
         scheduler.backlog.resume(&before.backlog);
@@ -168,6 +169,7 @@ impl Scheduler {
             if let Some(head) = head {
                 self.limiter.set_lingering(worker, &head.lingering_keys);
             }
+            self.set_lingering_jobs(worker, head.as_ref().map_or(&[], |head| &head.lingering_jobs));
             let known = before.workers.states.get(worker);
             let throttle = known.map(|state| state.throttle).unwrap_or_default();
             let state = WorkerState { head: head.clone(), throttle, ..WorkerState::default() };
@@ -179,6 +181,7 @@ impl Scheduler {
 
         let has_left = |worker: &&String| !workers.contains_key(*worker);
         for worker in before.workers.states.keys().filter(has_left) {
+            self.set_lingering_jobs(worker, &[]);
             out.push(Action::Emit(MasterEvent::WorkerLeft { worker: worker.clone() }));
         }
     }

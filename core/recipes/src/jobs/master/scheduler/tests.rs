@@ -6,6 +6,7 @@ mod controls;
 mod dependents;
 mod fairness;
 mod limits;
+mod lingering;
 mod old_zookeeper;
 mod order;
 mod questions;
