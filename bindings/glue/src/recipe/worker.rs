@@ -65,8 +65,27 @@ impl Recipes {
                     .await;
                 Ok(Value::Done)
             }
+            "left_work" => self.report_left_work(call).await,
             _ => Err(not_implemented(&call)),
         }
+    }
+
+    async fn report_left_work(&self, mut call: RecipeCall) -> Result<Value, Error> {
+        let recipe = call.handle()?;
+        let job = task_id(&call.text("task")?)?;
+        let token = call.number("token")?;
+        let is_running = call.boolean("is_running")?;
+        let report = async |HostedWorker { host, .. }: &HostedWorker| {
+            if !is_running {
+                host.remove_left_work(&job, token);
+            } else if host.add_left_work(&job, token) {
+                host.wait_until_left_work_is_listed().await;
+            } else {
+                return false;
+            }
+            true
+        };
+        self.find::<HostedWorker>(recipe)?.wait(recipe, report).await.map(Value::Bool)
     }
 
     fn register_worker(&self, ticket: u64, kind: WorkerKind) -> Value {

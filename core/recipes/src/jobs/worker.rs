@@ -6,6 +6,7 @@ pub(crate) mod functions;
 pub(crate) mod handler;
 pub(crate) mod held_jobs;
 pub(crate) mod host;
+mod left_work;
 pub(crate) mod outcome;
 pub(crate) mod pause_marker;
 pub(crate) mod prefetch;

@@ -32,7 +32,8 @@ class Providing:
         are then cancelled. If the hold is lost or released, they are cancelled at once.
 
         The job of a cancelled handler returns to the queue without using an attempt, but a job with
-        ``max_attempts=1`` fails.
+        ``max_attempts=1`` fails. A cancelled ``async def`` handler counts as running until its
+        calls of :func:`asyncio.to_thread` and ``run_in_executor`` have ended.
 
         Raises :class:`InvalidArgumentError` if the ability is empty or reserved, if the worker
         already has it, or if it does not fit into the worker's registration. If the worker fails,

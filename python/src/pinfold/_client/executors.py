@@ -6,7 +6,7 @@ asyncio does not report such calls, so this module wraps the method of the loop 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from concurrent.futures import Executor, Future
 from contextlib import suppress
 from dataclasses import dataclass
@@ -115,6 +115,14 @@ async def wait_for_calls(calls: dict[Future[Any], bool], warn: Callable[[], obje
     timer.cancel()
     if cancellation is not None:
         raise cancellation
+
+
+def call_when_done(calls: Collection[Future[Any]], callback: Callable[[], object]) -> None:
+    """Calls ``callback`` once all ``calls`` have ended, on any thread."""
+    if (running := next((call for call in calls if not call.done()), None)) is None:
+        callback()
+    else:
+        running.add_done_callback(lambda _: call_when_done(calls, callback))
 
 
 def observe(loop: asyncio.AbstractEventLoop, find_owner: FindOwner) -> None:

@@ -22,6 +22,8 @@ pub(super) struct AttemptNotes {
     pub(super) stack: String,
     /// Whether the child has exited without answering.
     pub(super) has_exited: bool,
+    /// Whether the handler has left work running, which the master must learn of first.
+    pub(super) has_left_work: bool,
 }
 
 /// The result of writing an outcome or a progress report.
@@ -38,9 +40,13 @@ pub(super) async fn record(
     host: &HostHandle,
     job: &Assignment,
     ending: Ending,
-    AttemptNotes { stack, has_exited, .. }: AttemptNotes,
+    AttemptNotes { stack, has_exited, has_left_work, .. }: AttemptNotes,
     log: AttemptLog,
 ) -> Written {
+    if has_left_work {
+        Box::pin(host.wait_until_left_work_is_listed()).await;
+    }
+
     let is_last = || host.terms(job).is_some_and(|terms| terms.is_last);
     let mut is_unseen = has_exited && stack.is_empty() && is_last();
     let (outcome, reason, trace, recorded) = match ending {

@@ -142,6 +142,12 @@ pub enum ChildMessage {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         has_left_work: bool,
     },
+    /// A stopped handler has left work running, or that work has ended. The first message precedes
+    /// the answer of the run.
+    LeftWork {
+        run: u64,
+        is_running: bool,
+    },
     /// The database's answer to a [`SupervisorMessage::Query`].
     Answer {
         query: u64,
@@ -298,6 +304,9 @@ pub enum SupervisorMessage<'a> {
         /// Whether the worker has lost the job, so that another worker may soon start it. Work
         /// that the handler leaves running must then end.
         lost: bool,
+        /// Whether the supervisor accepts [`ChildMessage::LeftWork`], which that of 0.2.0 does not.
+        #[serde(default)]
+        lists_left_work: bool,
     },
     /// Asks the child to give back every start whose handler it has not called.
     Drain,

@@ -39,7 +39,8 @@ pub(crate) struct WorkerHead {
     /// not leave their jobs to it.
     #[serde(default, skip_serializing_if = "is_default")]
     pub(crate) failing: bool,
-    /// The limit keys of each handler that is still running although its job has been revoked.
+    /// The limit keys of each handler that is still running although its job has been revoked, or
+    /// that has left work running.
     #[serde(rename = "lingering", default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lingering_keys: Vec<String>,
     /// The job of each such handler, whether or not it has a limit.

@@ -38,7 +38,7 @@ pub(crate) struct HeldJobs {
     /// Signals that jobs have been interrupted.
     pub(crate) interrupted: Notify,
     /// The table's usable capacity. This also signals when the table has surplus jobs, and when
-    /// its prefetch depth, its lingering handlers or its abilities change.
+    /// its prefetch depth, its lingering handlers, its left work or its abilities change.
     pub(crate) usable: watch::Sender<u32>,
     /// Whether the application runs each suspect in a process of its own.
     pub(crate) isolates: AtomicBool,
@@ -129,7 +129,7 @@ impl HeldJobs {
     pub(crate) fn apply<T>(&self, update: impl FnOnce(&mut JobTable) -> T) -> T {
         let mut table = self.lock();
         let advertised = |table: &JobTable| {
-            let lingering = table.lingering_jobs().count();
+            let lingering = (table.lingering_handlers(), table.left_work().revision());
             let abilities = table.provisions().revision();
             (table.usable_capacity(), table.prefetch_depth(), lingering, abilities)
         };
@@ -219,6 +219,13 @@ impl HeldJobs {
                     task = %job,
                     worker,
                     "the handler of a revoked job is still running and occupies a slot"
+                );
+            }
+            for (_, job) in self.update(|table| table.left_work_mut().expire(Instant::now())) {
+                tracing::warn!(
+                    task = %job,
+                    worker,
+                    "work that a stopped handler has left still runs; no longer waiting for it"
                 );
             }
             stalled_ticks = if self.read(JobTable::is_stalled) { stalled_ticks + 1 } else { 0 };

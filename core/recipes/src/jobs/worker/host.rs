@@ -5,6 +5,7 @@
 //! [`Worker`](crate::Worker) combine the same steps.
 
 mod declining;
+mod left_work;
 pub(crate) mod providing;
 mod settling;
 pub(crate) mod supervision;

@@ -160,21 +160,22 @@ impl Provisions {
             let Some(Provision { handlers, .. }) = self.provided.get_mut(ability) else { continue };
             // Leaving as much room as is taken keeps the cost of each call constant.
             if handlers.len() == handlers.capacity() {
-                handlers.retain(|handler| slots.has_handler(handler));
+                handlers.retain(|handler| slots.has_work(handler));
                 handlers.reserve(handlers.len());
             }
             handlers.push(key.clone());
         }
     }
 
-    /// Returns the handlers that need `ability` and have not returned, even if they were revoked.
+    /// Returns the handlers that need `ability`, and that have not returned or have left work
+    /// running, even if they were revoked.
     pub(crate) fn handlers<'a>(
         &'a self,
         ability: &str,
         slots: &'a Slots,
     ) -> impl Iterator<Item = &'a AssignmentKey> + use<'a> {
         let called = self.provided.get(ability).into_iter().flat_map(|it| &it.handlers);
-        called.filter(|handler| slots.has_handler(handler))
+        called.filter(|handler| slots.has_work(handler))
     }
 }
 

@@ -11,6 +11,7 @@ use rustc_hash::FxHashSet;
 use tokio::time::Instant;
 
 use crate::jobs::record::{JobId, LimitKeys};
+use crate::jobs::worker::left_work::LeftWork;
 
 /// The time that the handler of a revoked job has to return, before the worker logs a warning and
 /// advertises less capacity.
@@ -48,6 +49,7 @@ pub(crate) struct Slots {
     queued: FxHashSet<AssignmentKey>,
     revoked: BTreeMap<AssignmentKey, Revocation>,
     lingering_handlers: usize,
+    pub(super) left_work: LeftWork,
     /// Whether the master may have assigned more jobs than `capacity`. This is set when the worker
     /// reduces its capacity or starts to prefetch, and is never cleared.
     may_be_exceeded: bool,
@@ -61,6 +63,7 @@ impl Slots {
             queued: FxHashSet::default(),
             revoked: BTreeMap::new(),
             lingering_handlers: 0,
+            left_work: LeftWork::default(),
             may_be_exceeded: false,
         }
     }
@@ -82,6 +85,11 @@ impl Slots {
     /// Returns `true` if the handler of an assignment may be running.
     pub(crate) fn has_handler(&self, key: &AssignmentKey) -> bool {
         self.taken.get(key).is_some_and(|occupant| !matches!(occupant, Occupant::Offer(_)))
+    }
+
+    /// Returns `true` if the handler of an assignment, or work that it has left, may be running.
+    pub(crate) fn has_work(&self, key: &AssignmentKey) -> bool {
+        self.has_handler(key) || self.left_work.contains(key)
     }
 
     pub(crate) fn has_offer(&self, key: &AssignmentKey) -> bool {
@@ -169,22 +177,43 @@ impl Slots {
         Some(revocation.at)
     }
 
-    /// Returns the limit keys of the lingering handlers that are not ignored. The keys of their
-    /// tasks come last, because a registration may not have room for all, and most tasks
-    /// have no limit.
+    /// Returns the limit keys of a revoked handler.
+    pub(crate) fn limit_keys(&self, key: &AssignmentKey) -> Option<&LimitKeys> {
+        self.revoked.get(key).map(|revocation| &revocation.limit_keys)
+    }
+
+    pub(crate) fn lingering_handlers(&self) -> usize {
+        self.lingering_handlers
+    }
+
+    /// Returns the assignments with left work, and those with a lingering handler that is not
+    /// ignored, each once.
+    fn lingering(
+        &self,
+        is_ignored: impl Fn(&AssignmentKey) -> bool + Clone,
+    ) -> impl Iterator<Item = (&AssignmentKey, &LimitKeys)> + Clone {
+        let handlers = self.revoked.iter().map(|(key, revocation)| (key, &revocation.limit_keys));
+        let handlers = handlers.filter(move |(key, _)| {
+            self.is_lingering(key) && !self.left_work.contains(key) && !is_ignored(key)
+        });
+        handlers.chain(self.left_work.iter())
+    }
+
+    /// Returns the limit keys of the left work, and of the lingering handlers that are not ignored.
+    /// The keys of their tasks come last, because a registration may not have room for all, and
+    /// most tasks have no limit.
     pub(crate) fn lingering_keys(
         &self,
         is_ignored: impl Fn(&AssignmentKey) -> bool + Clone,
     ) -> impl Iterator<Item = &String> {
-        let keys = self.revoked.iter().map(|(key, revocation)| (key, &revocation.limit_keys));
-        let keys = keys.filter(move |(key, _)| self.is_lingering(key) && !is_ignored(key));
+        let keys = self.lingering(is_ignored);
         let own = keys.clone().flat_map(|(_, [own, _])| own);
         own.chain(keys.flat_map(|(_, [_, task])| task))
     }
 
-    /// Returns the jobs of the lingering handlers.
+    /// Returns the jobs of the lingering handlers and of the left work.
     pub(crate) fn lingering_jobs(&self) -> impl Iterator<Item = &JobId> {
-        self.revoked.keys().filter(|key| self.is_lingering(key)).map(|(_, job)| job)
+        self.lingering(|_| false).map(|((_, job), _)| job)
     }
 
     pub(crate) fn free(&mut self, key: &AssignmentKey) {
@@ -238,7 +267,7 @@ impl Slots {
         assert_eq!(Vec::from_iter(self.revoked.keys()), revoked, "the revoked handlers");
         assert_eq!(
             self.lingering_handlers,
-            self.lingering_jobs().count(),
+            self.revoked.keys().filter(|key| self.is_lingering(key)).count(),
             "the lingering handlers"
         );
     }

@@ -37,6 +37,7 @@ use crate::jobs::model::return_reason::ReturnReason;
 use crate::jobs::record::JobId;
 use crate::jobs::settle::settlement::{HeldJob, Settlement};
 use crate::jobs::worker::assignment::Assignment;
+use crate::jobs::worker::left_work::LeftWork;
 use crate::jobs::worker::prefetch::{HORIZON, Prefetch, TICK};
 use crate::jobs::worker::provisions::Provisions;
 use crate::jobs::worker::slots::{AssignmentKey, Slots};
@@ -225,7 +226,10 @@ impl JobTable {
 
     /// Returns `true` if `tick` has nothing to watch.
     pub(crate) fn is_idle(&self) -> bool {
-        self.entries.is_empty() && self.slots.is_empty() && self.prefetch.depth() == 0
+        self.entries.is_empty()
+            && self.slots.is_empty()
+            && self.left_work().is_empty()
+            && self.prefetch.depth() == 0
     }
 
     pub(crate) fn is_settling(&self) -> bool {
@@ -256,14 +260,27 @@ impl JobTable {
         self.prefetch.depth()
     }
 
-    /// Returns the limit key of each handler that is still running long after its revocation.
+    /// Returns the limit keys of the left work, and of each handler that is still running long
+    /// after its revocation.
     pub(crate) fn lingering_keys(&self) -> impl Iterator<Item = &String> {
         self.slots.lingering_keys(|key| self.is_assigned(key))
     }
 
-    /// Returns the job of each handler that is still running long after its revocation.
+    /// Returns the jobs of that work and of those handlers.
     pub(crate) fn lingering_jobs(&self) -> impl Iterator<Item = &JobId> {
         self.slots.lingering_jobs()
+    }
+
+    pub(crate) fn lingering_handlers(&self) -> usize {
+        self.slots.lingering_handlers()
+    }
+
+    pub(super) fn left_work(&self) -> &LeftWork {
+        &self.slots.left_work
+    }
+
+    pub(super) fn left_work_mut(&mut self) -> &mut LeftWork {
+        &mut self.slots.left_work
     }
 
     /// Returns `true` if a handler is still running although its job has been revoked.

@@ -65,6 +65,15 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ordering: Ordering::OutlastsClose,
     },
     Operation {
+        name: "worker_left_work",
+        doc: "Reports that a stopped handler leaves work running, or that this work has ended. \
+              Returns false if the attempt must instead last until the work has ended.",
+        args: &[RECIPE, TASK, TOKEN, arg("is_running", Kind::Bool, "Whether the work is running.")],
+        result: "truth",
+        errors: &["INVALID_HANDLE", "INVALID_ARGUMENT"],
+        ordering: Ordering::Plain,
+    },
+    Operation {
         name: "worker_settle",
         doc: "Settles a job whose handler ended without a result.",
         args: &[

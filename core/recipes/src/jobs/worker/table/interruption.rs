@@ -114,6 +114,20 @@ impl JobTable {
         settlements
     }
 
+    /// Records that the stopped handler of an assignment leaves work running. Returns `false` and
+    /// does nothing if the end of a provided hold has stopped the handler.
+    pub(crate) fn add_left_work(&mut self, key: AssignmentKey) -> bool {
+        let entry = self.entries.get(&key.1).filter(|entry| entry.held_job.czxid == key.0);
+        let held_job = entry.map(|entry| &entry.held_job);
+        if held_job.is_some_and(|job| job.return_reason == Some(ReturnReason::HoldEnded)) {
+            return false;
+        }
+        let limit_keys = held_job.map(|job| job.head.limit_keys());
+        let limit_keys = limit_keys.or_else(|| self.slots.limit_keys(&key).cloned());
+        self.slots.left_work.add(key, limit_keys.unwrap_or_default(), Instant::now());
+        true
+    }
+
     pub(crate) fn has_interrupted(&self) -> bool {
         !self.interrupted.is_empty()
     }

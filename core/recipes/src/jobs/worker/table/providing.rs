@@ -67,7 +67,8 @@ impl JobTable {
         }
     }
 
-    /// Returns `true` if a handler that needs a provided `ability` has not returned.
+    /// Returns `true` if a handler that needs a provided `ability` has not returned, or has left
+    /// work running.
     pub(crate) fn has_handlers_of(&self, ability: &str) -> bool {
         self.provisions.handlers(ability, &self.slots).next().is_some()
     }

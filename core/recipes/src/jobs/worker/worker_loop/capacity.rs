@@ -69,8 +69,12 @@ impl WorkerLoop {
             pause_marker::adopt(&self.client, &self.layout, &self.options.id).await?;
         }
         let capacity = if paused.is_some() { 0 } else { capacity };
+        let revision = self.held_jobs.read(|table| table.left_work().revision());
         if worker_head(&data) != Some(self.head(capacity)) {
             self.write_capacity(registration, capacity).await?;
+        }
+        if !self.held_jobs.read(|table| table.left_work().is_published(revision)) {
+            self.held_jobs.update(|table| table.left_work_mut().on_published(revision));
         }
         Ok((marker, record))
     }
