@@ -35,6 +35,7 @@ pub(crate) use guard::{GIVE_NOTICE, Guard, guard, send as send_streams};
 pub(crate) use holders::{Holders, holders};
 pub(crate) use lock::{Elect, Lock, elect, lock};
 pub(crate) use notice::NOTICE_WANTED;
+pub(crate) use orphans::HAS_KERNEL_SUPPORT;
 pub(crate) use queue::{QueueCommand, run as queue};
 pub(crate) use session::{Session, close};
 pub(crate) use shell::{Shell, shell};

@@ -10,7 +10,8 @@
 //! when the supervisor asks for it or dies.
 //!
 //! `pool` makes all decisions and performs no I/O. `supervisor` carries them out, through `process`
-//! for the children and through `connection` and `outcome` for the servers.
+//! for the children, `orphans` for what a stopped handler abandons, and `connection` and `outcome`
+//! for the servers.
 
 mod arguments;
 mod attempt_log;
@@ -23,6 +24,7 @@ mod launch;
 mod memory;
 mod monitor;
 mod npm;
+mod orphans;
 mod outboxes;
 mod outcome;
 mod pool;

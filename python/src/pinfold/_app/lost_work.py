@@ -60,35 +60,26 @@ def _waits_for_work(frame: FrameType) -> bool:
     if module in ("threading", "queue"):
         return function == "join"
     if module == "subprocess":
-        return _waits_for_shell(frame)
+        return function in ("wait", "communicate") and _is_shell(frame.f_locals.get("self"))
     return module.startswith(("concurrent.futures.", "multiprocessing."))
 
 
-def _waits_for_shell(frame: FrameType) -> bool:
-    """Returns ``True`` if a call of ``subprocess`` waits for a shell's command line.
-
-    ``subprocess.run`` kills its program, but not the programs that a shell has started.
-    """
-    function, variables = frame.f_code.co_name, frame.f_locals
-    if function in ("run", "call"):
-        # Some shells, such as Debian's, start a new process even for a command of one word.
-        return bool(variables.get("kwargs", {}).get("shell"))
-    if function in ("wait", "communicate"):
-        # `Popen` does not keep its argument `shell`. Without a shell, a string names one program.
-        command = getattr(variables.get("self"), "args", None)
-        return isinstance(command, str) and _WORD_SEPARATOR.search(command) is not None
-    return False
+def _is_shell(program: object) -> bool:
+    """Returns ``True`` if a ``Popen`` runs a shell's command line."""
+    # `Popen` does not keep its argument `shell`. Without a shell, a string names one program.
+    command = getattr(program, "args", None)
+    return isinstance(command, str) and _WORD_SEPARATOR.search(command) is not None
 
 
 def _leaves_none(frame: FrameType) -> bool:
     """Returns ``True`` for a call that leaves no work, whatever its inner calls wait for.
 
-    Without a shell, ``subprocess.run`` kills its only program. The ``get`` of a ``multiprocessing``
-    queue starts no work.
+    ``subprocess.run`` kills its program, and the supervisor kills that program's children. The
+    ``get`` of a ``multiprocessing`` queue starts no work.
     """
     location = _location(frame)
     if location in (("subprocess", "run"), ("subprocess", "call")):
-        return not _waits_for_shell(frame)
+        return True
     if location == ("multiprocessing.managers", "_callmethod"):
         return frame.f_locals.get("methodname") == "get"
     return location == ("multiprocessing.queues", "get")

@@ -17,7 +17,7 @@ use pinfold_system::{children, start_time};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
 /// Whether [`adopt_orphans`] and [`die_with_parent`] have an effect.
-pub(super) const HAS_KERNEL_SUPPORT: bool = cfg!(target_os = "linux");
+pub(crate) const HAS_KERNEL_SUPPORT: bool = cfg!(target_os = "linux");
 /// How often to update a [`Lineage`] without kernel support.
 pub(super) const UPDATE_INTERVAL: Duration = Duration::from_millis(100);
 

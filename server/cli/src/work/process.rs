@@ -31,9 +31,9 @@ use crate::commands::{GIVE_NOTICE, NOTICE_WANTED, clone_stdio, self_exe, send_st
 
 /// How long a child may take to exit after it has closed its socket.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long to wait for a guard to kill the descendants. If a process is blocked on a device, the
-/// guard keeps trying in the background.
-const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long to wait for killed descendants to exit. A process outlasts its kill if it is blocked on
+/// a device, or belongs to another user. A guard then keeps trying in the background.
+pub(super) const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The exit of a child that was killed on request.
 const KILLED: ChildExit = ChildExit::Signal(Signal::KILL.as_raw());
 
