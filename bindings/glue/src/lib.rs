@@ -35,7 +35,7 @@ mod value;
 mod waker;
 
 pub use argument::{Argument, RecipeCall};
-pub use client::{Call, Client, Connecting, Ticket};
+pub use client::{Call, Client, Connecting, Ticket, end_detached_sessions_at_exit};
 pub use error::{Error, Outcome, name_of};
 pub use fork::{ForkWarning, Owner};
 pub use log::{Log, LogRecord};

@@ -40,6 +40,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[pymodule(gil_used = false)]
 fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
+    pinfold_glue::end_detached_sessions_at_exit();
     error::base_class(module.py())?;
     module.add_class::<client::Call>()?;
     module.add_class::<client::Client>()?;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LeaderElection, Lock, Partitioner } from "../../index.mjs";
-import { connect, room } from "../fixtures.mjs";
+import { connect, hosts, room, run as runScript } from "../fixtures.mjs";
 
 /** The functions that run `work` in each recipe. They resolve when the run has ended. */
 const RUNS = {
@@ -31,5 +31,22 @@ for (const [name, run] of Object.entries(RUNS)) {
     });
     assert.ok(held?.stat, "the hold was released during the step");
     while (await rival.exists(held.path));
+  });
+}
+
+for (const exit of ["", "process.exit()"]) {
+  test(`${exit || "an ordinary exit"} ends the term of a closed client`, async (t) => {
+    const rival = await connect(t);
+    const path = await room(rival);
+    const script = `
+      const client = await Client.connect(process.argv[1], { sessionTimeoutMs: 40_000 });
+      new LeaderElection(client, process.argv[2]).run(async () => {
+        await client.close();
+        ${exit}
+        await new Promise(() => {});
+      });`;
+    const { status, stderr } = await runScript(script, hosts, path).ended;
+    assert.equal(status, 0, stderr);
+    await new LeaderElection(rival, path).campaign("", { signal: AbortSignal.timeout(20_000) });
   });
 }

@@ -1,6 +1,7 @@
 //! Closes a client. If the work of a `run` is still running, the session outlives the close.
 
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -8,7 +9,7 @@ use pinfold_client::internal::{CLOSE_NOTICE, is_stalled};
 use pinfold_client::{self as core, ErrorKind, SessionState};
 use tokio::time::{sleep, timeout};
 
-use super::{Client, Inner};
+use super::{Client, Inner, exit};
 use crate::{Item, runtime};
 
 /// How often a close that waits for replies checks whether the server has stopped responding.
@@ -17,9 +18,9 @@ const STALL_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a close waits before it repeats a request for which the session had no room.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// How long the end of a closed client's last work waits for the end of the session. The process
-/// often exits next, which would leave the successor waiting for the session to expire.
-const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long the end of a closed client's last work, or the exit of the process, waits for the end
+/// of the session. Without that wait, the successor would often wait for the session to expire.
+pub(super) const HAND_OVER_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Client {
     /// Starts shutting down the client's recipes and its session.
@@ -48,7 +49,7 @@ impl Client {
 }
 
 impl Inner {
-    async fn shut_down(&self) {
+    async fn shut_down(self: &Arc<Self>) {
         // The recipes need the session to release what they hold.
         let mut last_releases = pin!(self.recipes.shutdown(CLOSE_NOTICE).await);
         tokio::select! {
@@ -58,8 +59,12 @@ impl Inner {
                 // Otherwise, only the end of the session can complete the remaining tickets.
                 if has_replies {
                     self.detach_session();
-                    // A watchdog closes the client to give up work that hangs.
-                    let _ = timeout(self.session.session_timeout(), &mut last_releases).await;
+                    tokio::select! {
+                        biased;
+                        // A watchdog closes the client to give up work that hangs.
+                        _ = timeout(self.session.session_timeout(), &mut last_releases) => {}
+                        () = self.process_exit.notified() => {}
+                    }
                 }
             }
         }
@@ -74,7 +79,8 @@ impl Inner {
     }
 
     /// Ends the client for the binding, although its session continues.
-    fn detach_session(&self) {
+    fn detach_session(self: &Arc<Self>) {
+        exit::register(self);
         self.is_detached.store(true, Ordering::Release);
         self.inbox.push(Item::State(SessionState::Closed));
         self.inbox.push(Item::Closed);
