@@ -1,16 +1,23 @@
 package pinfold
 
+import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.flow.Flow
+import kotlinx.coroutines.flow.onStart
+import kotlinx.coroutines.launch
 import pinfold.internal.EventBroadcaster
+import pinfold.internal.Notifier
 import pinfold.internal.Session
 import pinfold.internal.cacheChildren
 import pinfold.internal.cacheGet
+import pinfold.internal.cacheNext
 import pinfold.internal.cacheStart
 import pinfold.internal.persistentNodeKept
 import pinfold.internal.persistentNodeNow
 import pinfold.internal.persistentNodeSet
 import pinfold.internal.persistentNodeStart
 import pinfold.internal.stop
+import pinfold.internal.value
 
 /** An event emitted by a [TreeCache]. */
 public sealed interface CacheEvent {
@@ -49,15 +56,19 @@ public class TreeCache private constructor(
     private val handle: Long,
     private val broadcaster: EventBroadcaster<CacheEvent>,
 ) {
+    /** Starts with the first collector. Until then, the native cache merges the changes. */
+    private val forwarding =
+        CoroutineScope(Notifier.dispatcher).launch(start = CoroutineStart.LAZY) { forwardChanges() }
+
     /**
      * A hot flow of the changes to the cache. The flow continues across lost connections and
      * expired sessions, and rapid changes may be merged into one event.
      *
-     * The first collector receives every event since the start, and a later one begins with the 64
-     * most recent. The flow throws the error that ends the recipe, or [NoWatcherException] if its
-     * uncollected events reach [unreadEventLimit][ClientOptions.unreadEventLimit].
+     * The first collector begins with the current state of each znode, and a later one with the 64
+     * most recent events. The flow throws the error that ends the recipe, or [NoWatcherException]
+     * if its uncollected events reach [unreadEventLimit][ClientOptions.unreadEventLimit].
      */
-    public val events: Flow<CacheEvent> = broadcaster.events
+    public val events: Flow<CacheEvent> = broadcaster.events.onStart { forwarding.start() }
 
     /**
      * Returns the cached data and stat of a znode, or `null` if the znode is not in the cache. Does
@@ -70,6 +81,17 @@ public class TreeCache private constructor(
 
     /** Stops updating the cache. This function is idempotent. */
     public suspend fun close(): Unit = session.stop(broadcaster.stopOperation, handle)
+
+    /** Broadcasts each change until the cache stops. The inbox thread then ends the flows. */
+    private suspend fun forwardChanges() {
+        try {
+            while (true) broadcaster.onEvent(handle, session.cacheNext(handle, null) ?: continue)
+        } catch (failure: PinfoldException) {
+            if (failure is InvalidHandleException || failure is ClosedException) return
+            broadcaster.onFailure(failure)
+            session.send(broadcaster.stopOperation, value(handle))
+        }
+    }
 
     public companion object {
         /**
@@ -85,7 +107,7 @@ public class TreeCache private constructor(
             maxDepth: Int = -1,
         ): TreeCache {
             val broadcaster = EventBroadcaster(client.session, "cache_stop", ::cacheEvent)
-            val handle = client.session.cacheStart(broadcaster, path, maxDepth, asked = false)
+            val handle = client.session.cacheStart(broadcaster, path, maxDepth, asked = true)
             return TreeCache(client.session, handle, broadcaster)
         }
     }

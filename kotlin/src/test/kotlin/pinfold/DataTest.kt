@@ -1,8 +1,12 @@
 package pinfold
 
 import kotlinx.coroutines.async
+import kotlinx.coroutines.delay
 import kotlinx.coroutines.flow.filterIsInstance
 import kotlinx.coroutines.flow.first
+import kotlinx.coroutines.flow.onEach
+import kotlinx.coroutines.flow.take
+import kotlinx.coroutines.flow.toList
 import kotlinx.coroutines.withTimeoutOrNull
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertFalse
@@ -28,6 +32,7 @@ class DataTest(
                 val cache = TreeCache.start(client, "/tree")
                 assertEquals("1", cache.get("/tree/a")?.data.text)
                 assertEquals(listOf("a"), cache.children("/tree"))
+                cache.events.first { it == CacheEvent.Initialized }
                 client.set("/tree/a", bytes("2"))
                 val changed = cache.events.filterIsInstance<CacheEvent.Changed>().first()
                 assertEquals("/tree/a" to "2", changed.path to changed.data.text)
@@ -37,6 +42,50 @@ class DataTest(
                 assertNull(cache.get("/tree/a"))
                 cache.close()
                 cache.close()
+            }
+        }
+
+    @Test
+    fun `a tree cache keeps only the latest values for its first collector`() =
+        inChroot(server) { hosts ->
+            Client.connect(hosts) { unreadEventLimit = 16 }.use { client ->
+                client.create("/tree", bytes("0"))
+                val cache = TreeCache.start(client, "/tree")
+                for (value in 1..20) {
+                    client.set("/tree", bytes("$value"))
+                    while (cache.get("/tree")?.data.text != "$value") delay(1)
+                }
+                val (added, initialized) = cache.events.take(2).toList()
+                assertEquals("20", (added as CacheEvent.Added).data.text)
+                assertEquals(CacheEvent.Initialized, initialized)
+            }
+        }
+
+    @Test
+    fun `the flow of a tree cache ends with the cache or its client`() =
+        inChroot(server) { hosts ->
+            for (closesClient in listOf(false, true)) {
+                Client.connect(hosts).use { client ->
+                    val cache = TreeCache.start(client, "/absent")
+                    val close = suspend { if (closesClient) client.close() else cache.close() }
+                    val events = cache.events.onEach { close() }.toList()
+                    assertEquals(listOf(CacheEvent.Initialized), events)
+                }
+            }
+        }
+
+    @Test
+    fun `the flow of a tree cache throws the error that has ended it`() =
+        inChroot(server) { hosts ->
+            Client.connect(hosts) { sessionTimeout = 2000.milliseconds }.use { client ->
+                client.create("/tree")
+                val cache = TreeCache.start(client, "/tree")
+                client.setAcl("/tree", listOf(Acl(Acl.ADMIN, "world", "anyone")))
+                repeat(2) {
+                    val events = mutableListOf<CacheEvent>()
+                    assertFailsWith<NoAuthException> { cache.events.toList(events) }
+                    assertTrue(CacheEvent.Initialized in events)
+                }
             }
         }
 
