@@ -48,6 +48,7 @@ const SCENARIOS: &[Scenario] = &[
     },
     Scenario { background: None, programs: &["jobs/test_batches.py"], reactions: &[] },
     Scenario { background: None, programs: &["jobs/test_publishing.py"], reactions: &[] },
+    Scenario { background: None, programs: &["jobs/test_compiler.py"], reactions: &[] },
     Scenario {
         background: Some("follow.py"),
         programs: &["paint.py", "paint.mjs"],
