@@ -29,7 +29,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 91] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 93] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -476,6 +476,16 @@ impl Bug {
             "declare-only-at-start",
             recipes("declare-only-at-start"),
             "an App's schedules stay as a canary has left them",
+        ),
+        (
+            "restart-only-attempt",
+            jobs("restart-only-attempt"),
+            "a job with one attempt returns to the queue after its handler was interrupted",
+        ),
+        (
+            "ignore-lingering-jobs",
+            jobs("ignore-lingering-jobs"),
+            "a retry is assigned while the handler of the last attempt is listed as lingering",
         ),
     ];
 
