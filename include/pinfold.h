@@ -1476,8 +1476,8 @@ pinfold_status_t pinfold_app_stop(pinfold_app_t *app);
  *
  * No handler starts after the hold has ended. If a run ends the hold for a move or a stop, running
  * handlers may continue for the App's `grace_ms`, and can still use `pinfold_hold_write`. They are
- * then cancelled, and their jobs return to the queue. If the hold is lost or released, they are
- * cancelled at once. Their jobs use no attempt, but a job with only one attempt fails.
+ * then cancelled. If the hold is lost or released, they are cancelled at once. Their jobs return
+ * to the queue without using an attempt, but a job with only one attempt fails.
  *
  * Errors: `PINFOLD_ERR_INVALID_ARGUMENT` if `ability` is empty or reserved, if the worker already
  * has it, or if it does not fit into the worker's registration. `PINFOLD_ERR_INVALID_STATE` under
@@ -7722,7 +7722,7 @@ pinfold_status_t pinfold_worker_drain_async(pinfold_client_t *client,
 
 /**
  * Stops the worker and returns its unfinished jobs to the queue without counting their attempts.
- * Succeeds if the worker has already stopped.
+ * A job whose only attempt has begun fails instead. Succeeds if the worker has already stopped.
  *
  * - `recipe`: The handle of the running recipe.
  * - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -7750,7 +7750,7 @@ pinfold_status_t pinfold_worker_stop_async(pinfold_client_t *client,
 
 /**
  * Stops the worker and returns its unfinished jobs to the queue without counting their attempts.
- * Succeeds if the worker has already stopped.
+ * A job whose only attempt has begun fails instead. Succeeds if the worker has already stopped.
  *
  * - `recipe`: The handle of the running recipe.
  * - `grace_ms`: How long to wait for the current jobs to finish before stopping, in milliseconds.

@@ -656,7 +656,7 @@ pub extern "C" fn pinfold_worker_drain_async(
 }
 
 /// Stops the worker and returns its unfinished jobs to the queue without counting their attempts.
-/// Succeeds if the worker has already stopped.
+/// A job whose only attempt has begun fails instead. Succeeds if the worker has already stopped.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `timeout_ms`: The time limit for the call, in milliseconds. A negative value means no limit.
@@ -693,7 +693,7 @@ pub extern "C" fn pinfold_worker_stop_async(
 }
 
 /// Stops the worker and returns its unfinished jobs to the queue without counting their attempts.
-/// Succeeds if the worker has already stopped.
+/// A job whose only attempt has begun fails instead. Succeeds if the worker has already stopped.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `grace_ms`: How long to wait for the current jobs to finish before stopping, in milliseconds.
