@@ -211,6 +211,9 @@ impl Recipes {
             "get" | "children" => {
                 let recipe = call.handle()?;
                 let cache = self.find::<Cache>(recipe)?.borrow(recipe).await?;
+                if let Some(error) = cache.tree.error() {
+                    return Err(error.into());
+                }
                 let path = call.text("path")?;
                 cache.look_up(call.operation().name, &path).ok_or_else(|| not_implemented(&call))
             }
@@ -225,7 +228,8 @@ impl Recipes {
     /// at that moment would often return a znode that the caller has just deleted.
     pub(crate) fn try_lookup(&self, operation: &str, recipe: u64, path: &str) -> Option<Value> {
         self.find::<Cache>(recipe).ok()?.try_inspect(|cache| {
-            if is_cache_idle(&cache.tree) { cache.look_up(operation, path) } else { None }
+            let is_current = is_cache_idle(&cache.tree) && cache.tree.error().is_none();
+            if is_current { cache.look_up(operation, path) } else { None }
         })?
     }
 

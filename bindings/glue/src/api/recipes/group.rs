@@ -122,7 +122,7 @@ pub(super) static CACHE_OPERATIONS: &[Operation] = &[
     Operation {
         name: "cache_get",
         doc: "Returns the cached data and stat of a znode, or null if the znode is not in the \
-              cache. Does not contact a server.",
+              cache. Does not contact a server. Fails once an error has stopped the cache.",
         args: &[RECIPE, PATH],
         result: "nullable_data",
         errors: &["INVALID_HANDLE"],
@@ -130,7 +130,8 @@ pub(super) static CACHE_OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "cache_children",
-        doc: "Returns the sorted names of a znode's cached children. Does not contact a server.",
+        doc: "Returns the sorted names of a znode's cached children. Does not contact a server. \
+              Fails once an error has stopped the cache.",
         args: &[RECIPE, PATH],
         result: "paths",
         errors: &["INVALID_HANDLE"],

@@ -90,6 +90,17 @@ class DataTest(
         }
 
     @Test
+    fun `a tree cache that has ended answers no lookup although nobody collects`() =
+        inChroot(server) { hosts ->
+            Client.connect(hosts) { sessionTimeout = 2000.milliseconds }.use { client ->
+                client.create("/tree")
+                val cache = TreeCache.start(client, "/tree")
+                client.setAcl("/tree", listOf(Acl(Acl.ADMIN, "world", "anyone")))
+                assertFailsWith<NoAuthException> { while (cache.get("/tree") != null) delay(10) }
+            }
+        }
+
+    @Test
     fun `a persistent node is recreated after deletion`() =
         inChroot(server) { hosts ->
             Client.connect(hosts).use { client ->
