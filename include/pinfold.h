@@ -4857,7 +4857,7 @@ pinfold_status_t pinfold_cache_next_async(pinfold_client_t *client,
 
 /**
  * Returns the cached data and stat of a znode, or null if the znode is not in the cache. Does not
- * contact a server.
+ * contact a server. Fails once an error has stopped the cache.
  *
  * - `recipe`: The handle of the running recipe.
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
@@ -4888,7 +4888,8 @@ pinfold_status_t pinfold_cache_get_async(pinfold_client_t *client,
                                          pinfold_destroy_fn destroy);
 
 /**
- * Returns the sorted names of a znode's cached children. Does not contact a server.
+ * Returns the sorted names of a znode's cached children. Does not contact a server. Fails once an
+ * error has stopped the cache.
  *
  * - `recipe`: The handle of the running recipe.
  * - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.

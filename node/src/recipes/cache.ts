@@ -74,7 +74,7 @@ export class TreeCache extends Followed {
 
   /**
    * Returns the cached data and stat of a znode, or null if the znode is not in the cache. Does not
-   * contact a server.
+   * contact a server. Fails once an error has stopped the cache.
    *
    * @param path The absolute path of the znode. The client prepends its chroot, if it has one.
    */
@@ -85,7 +85,8 @@ export class TreeCache extends Followed {
   }
 
   /**
-   * Returns the sorted names of a znode's cached children. Does not contact a server.
+   * Returns the sorted names of a znode's cached children. Does not contact a server. Fails once an
+   * error has stopped the cache.
    *
    * @param path The absolute path of the znode. The client prepends its chroot, if it has one.
    */

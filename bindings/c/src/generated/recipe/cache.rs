@@ -181,7 +181,7 @@ pub extern "C" fn pinfold_cache_next_async(
 }
 
 /// Returns the cached data and stat of a znode, or null if the znode is not in the cache. Does not
-/// contact a server.
+/// contact a server. Fails once an error has stopped the cache.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
@@ -225,7 +225,8 @@ pub extern "C" fn pinfold_cache_get_async(
     })
 }
 
-/// Returns the sorted names of a znode's cached children. Does not contact a server.
+/// Returns the sorted names of a znode's cached children. Does not contact a server. Fails once an
+/// error has stopped the cache.
 ///
 /// - `recipe`: The handle of the running recipe.
 /// - `path`: The absolute path of the znode. The client prepends its chroot, if it has one.
