@@ -34,7 +34,7 @@ def write_source(directory: Path, code: str) -> tuple[str, str]:
 
 def test_target_is_the_only_new_file(app: pinfold.App, tmp_path: Path) -> None:
     app.remote("build").submit(*write_source(tmp_path, "int answer = 42;\n")).result(TIMEOUT)
-    assert sorted(os.listdir(tmp_path)) == ["main.c", "main.o"]
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["main.c", "main.o"]
 
 
 def test_mistake_fails_the_job_at_once(app: pinfold.App, tmp_path: Path) -> None:
@@ -56,4 +56,4 @@ def test_time_limit_leaves_no_compiler(app: pinfold.App, tmp_path: Path) -> None
     # This error means that no process waits to read the pipe.
     with pytest.raises(OSError, match=os.strerror(errno.ENXIO)):
         os.open(header, os.O_WRONLY | os.O_NONBLOCK)
-    assert sorted(os.listdir(tmp_path)) == ["endless.h", "main.c"]
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["endless.h", "main.c"]

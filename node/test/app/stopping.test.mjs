@@ -8,7 +8,6 @@ import { createInterface } from "node:readline";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { App, currentTask, GiveBackError, Server } from "../../index.mjs";
-import { extended } from "../extended.mjs";
 import { hosts } from "../fixtures.mjs";
 import { project } from "./project.mjs";
 

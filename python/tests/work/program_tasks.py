@@ -31,7 +31,7 @@ async def run_async(script: str, clean_up: str = "") -> int:
 @app.task
 async def keep_program(script: str) -> None:
     """Starts a program for later jobs, and waits to be stopped."""
-    os.posix_spawnp("sh", ["sh", "-c", script], os.environ)
+    os.posix_spawnp("sh", ["sh", "-c", script], os.environ)  # noqa: ASYNC221 - does not wait
     await asyncio.Event().wait()
 
 

@@ -173,7 +173,7 @@ async fn move_waits_for_its_own_handlers_which_can_still_write() {
 #[tokio::test]
 async fn handler_that_outlasts_the_grace_period_is_cancelled_and_awaited() {
     let mut stage = Stage::start(Duration::from_millis(20)).await;
-    let job = stage.submit("s1", 1).await;
+    let job = stage.submit("s1", 2).await;
     let mut owner = stage.own().await;
     let call = stage.call_of(&job).await;
     owner.dismiss().await;
@@ -203,7 +203,7 @@ async fn loss_during_the_grace_period_cancels_at_once() {
     owner.run.await.unwrap().unwrap();
 
     let error = single.result().await.unwrap_err();
-    assert!(error.message().contains("lost the hold"), "{error}");
+    assert!(error.message().contains("not started again"), "{error}");
     let _next = stage.own().await;
     stage.call_of(&retried).await.succeed();
     assert_eq!(retried.result().await.unwrap(), 1);
