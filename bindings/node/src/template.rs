@@ -40,16 +40,25 @@ impl NativeTemplates {
     pub fn template(
         &self,
         names: Vec<String>,
+        is_remote: bool,
         options: String,
         handler: Option<&NativeTemplate>,
     ) -> napi::Result<NativeTemplate> {
-        Ok(NativeTemplate { inner: throw(self.inner.template(names, &options, inner(handler)))? })
+        Ok(NativeTemplate {
+            inner: throw(self.inner.template(names, is_remote, &options, inner(handler)))?,
+        })
     }
 
     /// Returns the declared schedules as JSON.
     #[napi]
     pub fn schedules(&self) -> napi::Result<String> {
         throw(self.inner.schedules())
+    }
+
+    /// Returns the definitions of the tasks as JSON, given the shapes of those that have `needs`.
+    #[napi]
+    pub fn definitions(&self, shapes: Vec<(String, String)>) -> String {
+        self.inner.definitions(&shapes.into_iter().collect())
     }
 
     /// Rejects the name of a declared schedule.

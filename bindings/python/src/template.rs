@@ -2,6 +2,7 @@
 //!
 //! A mistake in a definition raises `ValueError`.
 
+use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
 
 use pinfold_glue::app::Error;
@@ -35,14 +36,19 @@ impl Templates {
     fn template(
         &self,
         names: Vec<String>,
+        is_remote: bool,
         options: &str,
         handler: Option<&Template>,
     ) -> PyResult<Template> {
-        raise(self.0.template(names, options, inner(handler))).map(Template)
+        raise(self.0.template(names, is_remote, options, inner(handler))).map(Template)
     }
 
     fn schedules(&self) -> PyResult<String> {
         raise(self.0.schedules())
+    }
+
+    fn definitions(&self, shapes: BTreeMap<String, String>) -> String {
+        self.0.definitions(&shapes)
     }
 
     fn check_undeclared(&self, py: Python<'_>, name: &str) -> PyResult<()> {

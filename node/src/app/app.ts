@@ -10,7 +10,7 @@ import * as record from "../record";
 import { CLIENT_DEFAULTS, type ClientOptions } from "../vocabulary";
 import { Connection } from "./connection";
 import { runDirectly } from "./current";
-import { Definition, type Handler, TRAIT_NAMES, toTraits } from "./definition";
+import { Definition, type Handler, TRAIT_NAMES, type Traits, toTraits } from "./definition";
 import { Hooks, type Lifespan, type Middleware, StoppedError, type SubmitHook } from "./hooks";
 import {
   JOB_STATES,
@@ -274,7 +274,7 @@ export class App {
     }
     const traits = toTraits(`${subject}: options`, { ...this.#traitDefaults, ...given });
     const route = this.#route(names);
-    const template = this.#template(names, own as JobOptions<never>, traits.submitsOnce);
+    const template = this.#template(names, own as JobOptions<never>, traits);
     const schedules = [schedule].flat().map((one) => toSchedule(template, one, this.#conversions));
     checked(`${subject}: `, () => template.native.define(JSON.stringify(schedules)));
     if (schedules.length > 0) this.#scheduled.push(template);
@@ -296,7 +296,8 @@ export class App {
    * Returns a task whose handler is in another program, which may be written in another language.
    * To type it, pass its signature: `app.remote<(x: number, y: number) => number>("add")`.
    *
-   * The submitter sets the options of a job, so those beside the remote handler do not apply.
+   * A job inherits the attempts, limits, `needs` and `onFailure` of the task's definition, unless
+   * `options` sets them.
    */
   remote<Signature extends (...args: never[]) => unknown = (...args: unknown[]) => unknown>(
     name: string,
@@ -548,7 +549,9 @@ export class App {
     // This is no copy, because a lifespan may still declare an outbox.
     const outboxes = this.#outboxes.all;
     const schedules = (): string => this.#declaredSchedules();
-    return { root: this.root, ...settings, definitions, schedules, hooks: this.#hooks, outboxes };
+    const aliases = definitions.flatMap(({ name, aliasOf }) => (aliasOf ? [[name, aliasOf]] : []));
+    const tasks = { definitions, aliases, publish: () => this.#publishedDefinitions() };
+    return { root: this.root, ...settings, ...tasks, schedules, hooks: this.#hooks, outboxes };
   }
 
   #toPage({ state, task, after, limit = PAGE, newestFirst = false }: JobQuery): Page {
@@ -579,15 +582,24 @@ export class App {
 
   /**
    * Returns the template of the task with these names, whose `own` options override the defaults.
+   * A remote task has no `traits`.
    */
-  #template(names: Route["names"], own: JobOptions<never>, submitOnce?: boolean): Template {
+  #template(names: Route["names"], own: JobOptions<never>, traits?: Traits): Template {
     const [[name], app, { onFailure: _, ...exempt }] = [names, this.#templates, this.#jobDefaults];
-    const stored = { ...own, submitOnce };
+    const stored = { ...own, submitOnce: traits?.submitsOnce };
     const native = passOptions(`${checkName(name)}: options`, stored, (...args) =>
-      app.template(names, ...args),
+      app.template(names, !traits, ...args),
     );
     const options = { ...(native.hasOnFailure() ? this.#jobDefaults : exempt), ...own };
     return { name, connection: this.connection, app, native, options };
+  }
+
+  #publishedDefinitions(): string {
+    const routed = [...this.#definitions.values()].filter(({ name }) => {
+      const needs = this.#defined.get(name)?.options.needs;
+      return typeof needs === "function" || needs?.length;
+    });
+    return this.#templates.definitions(routed.map(({ name, shape }) => [name, shape]));
   }
 
   #declaredSchedules(): string {

@@ -63,6 +63,11 @@ export class Definition {
     this.#maxArguments = maxArguments(handler);
   }
 
+  /** A text that changes with the arguments that the handler accepts, as far as those are known. */
+  get shape(): string {
+    return JSON.stringify([String(this.#maxArguments), ...[...this.conversions.keys()].sort()]);
+  }
+
   /** Returns the arguments for a job of `onFailure`, whose handler may ignore the failure. */
   failureArguments(failure: object): unknown[] {
     return this.#maxArguments > 0 ? [failure] : [];

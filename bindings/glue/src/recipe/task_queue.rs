@@ -6,6 +6,7 @@ mod subscription;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use pinfold_recipes::internal::inherit_defaults;
 use pinfold_recipes::{
     Cause, JobId, JobResult, JobStatus, Latency, QueueCounts, QueueMetrics, TaskOptions, TaskQueue,
 };
@@ -259,6 +260,7 @@ pub(crate) fn task_options(call: &mut RecipeCall) -> Result<TaskOptions, Error> 
     }
     let deserializer = MapDeserializer::<_, serde_json::Error>::new(values.into_iter());
     TaskOptions::deserialize(deserializer)
+        .map(inherit_defaults)
         .map_err(|error| Error::invalid_argument(format!("invalid job option: {error}")))
 }
 

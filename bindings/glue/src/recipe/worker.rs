@@ -197,6 +197,7 @@ fn app(call: &mut RecipeCall) -> Result<AppHost, Error> {
         .tasks(call.strings("tasks")?)
         .schedules(schedules)
         .aliases(call.properties("aliases")?)
+        .definitions(from_json(call.text("definitions")?.as_bytes())?)
         .abilities(call.strings("abilities")?)
         .keep_results(retention_period(call.milliseconds("keep_results_ms")?))
         .keep_failed(retention_period(call.milliseconds("keep_failed_ms")?))

@@ -120,6 +120,10 @@ pub(crate) enum Failpoint {
     KeepSparedKey,
     /// Keeps a version of an App from declaring again when another version has ended.
     DeclareOnlyAtStart,
+    /// Makes a renamed schedule forget the due times for which it has submitted jobs.
+    RenameRestartsSchedule,
+    /// Assigns a remote job without the limit of its task's definition.
+    IgnoreInheritedLimit,
     /// Starts a job again although a later one has replaced it.
     RestartReplaced,
     /// Lets a partitioner's run release a revoked item while its work is still running.
@@ -187,6 +191,8 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::DeclareOnlyAtStart => "declare-only-at-start",
         Failpoint::RestartReplaced => "restart-replaced",
         Failpoint::AfterNeedsResult => "after-needs-result",
+        Failpoint::RenameRestartsSchedule => "rename-restarts-schedule",
+        Failpoint::IgnoreInheritedLimit => "ignore-inherited-limit",
         Failpoint::SkipDiscards => "skip-discards",
         Failpoint::ReplayRenames => "replay-renames",
         Failpoint::UnorderedKeys => "unordered-keys",

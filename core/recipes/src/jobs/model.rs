@@ -4,6 +4,7 @@
 //! time.
 
 pub(crate) mod deadlines;
+pub(crate) mod definition;
 pub(crate) mod delays;
 pub(crate) mod error_kind;
 pub(crate) mod isolation;

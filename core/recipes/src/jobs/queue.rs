@@ -216,6 +216,8 @@ impl TaskQueue {
         }
         let limits = batch.iter().map(|(_, options)| options.max_waiting);
         let max_waiting = limits.filter(|limit| *limit > 0).min().unwrap_or(0);
+        let task_keys = batch.iter().map(|(_, options)| options.task_keys()).enumerate();
+        let renamed = task_keys.filter_map(|(index, keys)| Some((index, keys?))).collect();
         let now_ms = now(client);
         let max_bytes = max_payload(client);
         let records = batch
@@ -232,7 +234,7 @@ impl TaskQueue {
         if let Some(job) = place.wait().await {
             return Ok(vec![SubmittedJob::found(job)]);
         }
-        let submission = submission.with_max_waiting(max_waiting.into());
+        let submission = submission.with_max_waiting(max_waiting.into()).with_former_keys(renamed);
         let submission = submission.with_undriven_replies(place.is_empty());
         let started = Instant::now();
         let jobs = self.run_submission(submission.with_key_policies(policies)).await?;

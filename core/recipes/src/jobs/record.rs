@@ -5,7 +5,8 @@
 //!
 //! Programs of different releases share a queue, so a header that is rewritten keeps the fields
 //! that this release does not know. That applies to its top level only. The nested objects
-//! (`backoff`, `limits`, `last`, `last_error_type` and `cancelled`) must not gain fields.
+//! (`backoff`, `limits`, `last`, `last_error_type` and `cancelled`) must not gain fields, and
+//! neither must the list `own` gain names.
 //!
 //! A stored key never changes. If its field has another name, `serde(rename)` gives the key.
 
@@ -24,6 +25,7 @@ pub(crate) mod links;
 pub(crate) mod mark;
 pub(crate) mod metadata;
 pub(crate) mod needs;
+pub(crate) mod option_set;
 pub(crate) mod pointers;
 mod registration;
 pub(crate) mod row_id;
@@ -46,7 +48,10 @@ use self::links::Links;
 use self::mark::Mark;
 use self::metadata::Metadata;
 use self::needs::{Needs, task_ability};
-pub(crate) use self::registration::{ExclusiveSlots, WorkerHead, worker_head};
+use self::option_set::OptionSet;
+pub(crate) use self::registration::{
+    ExclusiveSlots, PublishedDefinitions, WorkerHead, worker_head,
+};
 pub use self::truncation::json_suffix;
 pub(crate) use self::truncation::{short_reason, truncate_reason, truncate_trace};
 use crate::jobs::record::compact::CompactId;
@@ -152,6 +157,10 @@ pub(crate) struct StoredOptions {
     /// The key by which jobs of one priority take turns.
     #[serde(rename = "fair", skip_serializing_if = "String::is_empty")]
     pub(crate) fairness_key: String,
+    /// The inheritable options that the caller has given. The job takes the others from the
+    /// definition of its task, as `model::definition` describes. If absent, it inherits nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) own: Option<OptionSet>,
 }
 
 /// The state that decides when and where a job runs next, and how its assignment counts.
@@ -419,6 +428,13 @@ impl Default for JobBackoff {
 }
 
 impl JobBackoff {
+    /// The default maximum never shortens the first delay, but one that the caller has chosen does.
+    pub(crate) fn new(initial_ms: u64, factor: f64, max_ms: u64) -> JobBackoff {
+        let is_default = max_ms == JobBackoff::default().max_ms;
+        let max_ms = if is_default { max_ms.max(initial_ms) } else { max_ms };
+        JobBackoff { initial_ms, factor, max_ms }
+    }
+
     /// Returns the delay in milliseconds after the given attempt. Attempts are numbered from 1.
     pub(crate) fn after(&self, attempt: u32) -> u64 {
         let exponent = i32::try_from(attempt.saturating_sub(1)).unwrap_or(i32::MAX);

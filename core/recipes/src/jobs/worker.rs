@@ -1,6 +1,7 @@
 //! The worker, which runs the jobs that a master assigns to it.
 
 pub(crate) mod assignment;
+pub(crate) mod definitions;
 pub(crate) mod details;
 pub(crate) mod functions;
 pub(crate) mod handler;

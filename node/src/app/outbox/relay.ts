@@ -10,10 +10,10 @@ import type { Database } from "./outbox";
 /** @internal Starts a relay, and returns a function that stops it and never rejects. */
 export function startRelay(
   { inbox }: Client,
-  { root, retention }: { root: string; retention: Retention },
+  { root, retention, aliases }: { root: string; retention: Retention; aliases: readonly unknown[] },
   database: Database,
 ): () => Promise<void> {
-  const target = (): unknown[] => [root, database.name, retention.max_receipts];
+  const target = (): unknown[] => [root, database.name, retention.max_receipts, aliases];
   const started = inbox.recipe("task_queue_relay", target, (_, handle) => handle);
   const decode = (value: NativeValue): string | null => value[1] as string | null;
   const answerAll = async (handle: number): Promise<void> => {

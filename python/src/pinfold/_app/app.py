@@ -32,6 +32,7 @@ from .outbox.libraries import database_of
 from .outbox.outbox import DEFAULT_TABLE, Outbox, add_outbox
 from .retention import DEFAULT_KEEP_RESULTS, Retention
 from .scheduling import Scheduling
+from .shape import describe_shape
 from .task import AsyncTask, DefinedTask, RemoteTask, Task
 
 if TYPE_CHECKING:
@@ -58,6 +59,12 @@ class TaskDecorator(Protocol):
     ) -> AsyncTask[P, R]: ...
     @overload
     def __call__(self, function: Callable[P, R], /) -> Task[P, R]: ...
+
+
+class RemoteDecorator(Protocol):
+    """The decorator that ``app.remote(...)`` returns if it has only options."""
+
+    def __call__(self, function: Callable[P, R], /) -> RemoteTask[P, R]: ...
 
 
 class App(Scheduling):
@@ -196,7 +203,8 @@ class App(Scheduling):
         :param name: The name of the task, which must be unique in the application. The default is
             the name of the function.
         :param aliases: Former names of the task. Workers also run the jobs that have these names,
-            and a schedule that is named after the task continues where its predecessor stopped.
+            and the task keeps their keys, their pause and their schedules. If it has a limit, it
+            also needs a ``limit_key``.
         :param options: The options of each job, such as ``max_attempts`` and ``time_limit``.
         """
         if function is None:
@@ -222,20 +230,30 @@ class App(Scheduling):
     def remote(
         self, task: Callable[P, R], /, *, name: str | None = None, **options: Unpack[TaskOptions]
     ) -> RemoteTask[P, R]: ...
+    @overload
+    def remote(
+        self, task: None = None, /, *, name: str | None = None, **options: Unpack[TaskOptions]
+    ) -> RemoteDecorator: ...
 
     def remote(
         self,
-        task: str | Callable[..., object],
+        task: str | Callable[..., object] | None = None,
         /,
         *,
         name: str | None = None,
         **options: Unpack[TaskOptions],
-    ) -> RemoteTask[..., JsonData]:
+    ) -> Any:
         """Returns a task that another program implements, in any language.
 
         ``task`` is the task's name, or a function that has its name and signature and is never
-        called. With a function, arguments and results are checked and converted.
+        called. With a function, arguments and results are checked and converted. Use it as
+        ``@app.remote`` or ``@app.remote(...)``.
+
+        A job inherits the attempts, limits, ``needs`` and ``on_failure`` of the task's definition,
+        unless ``options`` mentions them.
         """
+        if task is None:
+            return partial(self.remote, name=name, **options)
         if isinstance(task, str):
             name, task = task, any_call
         name = _name_of(task) if name is None else name
@@ -368,6 +386,22 @@ class App(Scheduling):
         """Returns the schedules as JSON, for a worker. Every ``on_failure`` task is defined."""
         self._is_in_use = True
         return self._templates.schedules()
+
+    def _describe_tasks(self) -> str:
+        """Returns the definitions from which remote jobs inherit their options, as JSON."""
+        shapes = {
+            name: shape
+            for name, task in self._tasks.items()
+            if name == task.name
+            and task._options.get("needs")
+            and (shape := describe_shape(task._function, self._serializer))
+        }
+        return self._templates.definitions(shapes)
+
+    @property
+    def _aliases(self) -> dict[str, str]:
+        """The current name for each former name of a task."""
+        return {name: task.name for name, task in self._tasks.items() if name != task.name}
 
     def _check_has_tasks(self) -> None:
         if not self._tasks:

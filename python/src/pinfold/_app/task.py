@@ -80,9 +80,10 @@ class RemoteTask(TaskManagement[R], Generic[P, R]):
         self.name = name
         """The name by which workers find the task's function."""
         self._app, self._function = app, function
-        self._signature = Signature(name, function, app._serializer, isinstance(self, DefinedTask))
-        receive = functools.partial(app._templates.template, list(self._names))
-        own = ("name", "aliases") if isinstance(self, DefinedTask) else ()
+        is_defined = isinstance(self, DefinedTask)
+        self._signature = Signature(name, function, app._serializer, is_defined)
+        receive = functools.partial(app._templates.template, list(self._names), not is_defined)
+        own = ("name", "aliases") if is_defined else ()
         template = pass_options(f"task {name}", receive, options, own)
         defaults = dict(app._task_defaults)
         if not template.has_on_failure():

@@ -151,7 +151,7 @@ pub(crate) struct Submit {
     /// Sets the job's payload. If omitted, it is read from standard input.
     payload: Option<String>,
     /// Limits the number of attempts before the job becomes a dead letter. `unlimited` sets no
-    /// limit [default: the master's setting].
+    /// limit [default: that of the task's definition, or else the master's setting].
     #[arg(long, value_name = "NUMBER", value_parser = parse_attempts)]
     max_attempts: Option<u32>,
     /// Sets the job's priority. Jobs with a higher priority are assigned first.
@@ -167,15 +167,17 @@ pub(crate) struct Submit {
     /// Delays the job until this time, in milliseconds since the Unix epoch.
     #[arg(long, value_name = "MS")]
     not_before_ms: Option<i64>,
-    /// Sets the delay after the first failed attempt.
-    #[arg(long, default_value = "1s", value_name = "TIME", value_parser = parse_duration)]
-    initial_backoff: Duration,
-    /// Multiplies the delay by this factor after each further failed attempt.
-    #[arg(long, default_value_t = 2.0, value_name = "NUMBER")]
-    backoff_factor: f64,
-    /// Limits the delay between attempts. A longer --initial-backoff replaces the default limit.
-    #[arg(long, default_value = "1m", value_name = "TIME", value_parser = parse_duration)]
-    max_backoff: Duration,
+    /// Sets the delay after the first failed attempt [default: the definition's, or 1s].
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    initial_backoff: Option<Duration>,
+    /// Multiplies the delay by this factor after each further failed attempt [default: the
+    /// definition's, or 2].
+    #[arg(long, value_name = "NUMBER")]
+    backoff_factor: Option<f64>,
+    /// Limits the delay between attempts. A longer --initial-backoff replaces the default limit
+    /// [default: the definition's, or 1m].
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    max_backoff: Option<Duration>,
     /// Holds the job back until these jobs of the same queue are done. If one of them fails or is
     /// cancelled, the job fails too. Separate IDs with commas, or repeat the option.
     #[arg(long, value_name = "JOB", value_delimiter = ',')]
@@ -188,13 +190,14 @@ pub(crate) struct Submit {
     #[arg(long, default_value = "0", value_name = "TIME", value_parser = parse_duration)]
     schedule_to_start: Duration,
     /// Limits how long a worker can take to finish the job. After this time, the job is revoked
-    /// and the attempt fails. 0 means no limit.
-    #[arg(long, default_value = "0", value_name = "TIME", value_parser = parse_duration)]
-    start_to_close: Duration,
+    /// and the attempt fails. 0 means no limit [default: the definition's, or 0].
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    start_to_close: Option<Duration>,
     /// Limits how long a worker can go without reporting progress. After this time, the job is
-    /// revoked and the attempt fails. 0 means no limit. `queue work` never reports progress.
-    #[arg(long, default_value = "0", value_name = "TIME", value_parser = parse_duration)]
-    heartbeat: Duration,
+    /// revoked and the attempt fails. 0 means no limit. `queue work` never reports progress
+    /// [default: the definition's, or 0].
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    heartbeat: Option<Duration>,
     /// Sets an idempotency key. If the queue still has a record of a job with this key, that job
     /// is returned and no new job is submitted. With --json, the field `existed` reports that.
     /// All tasks share these keys. To use the key that an App gives a job, pass TASK:KEY.
@@ -391,20 +394,23 @@ fn id_line(job: &JobId, json: bool) -> String {
 impl Submit {
     fn options(&self) -> TaskOptions {
         let mut options = TaskOptions::new()
-            .initial_backoff(self.initial_backoff)
-            .backoff_factor(self.backoff_factor)
-            .max_backoff(self.max_backoff)
             .delay(self.delay)
             .priority(self.priority)
             .fairness_key(self.fairness_key.as_deref().unwrap_or_default())
-            .needs(&self.needs)
             .after(&self.after)
             .schedule_to_start(self.schedule_to_start)
-            .start_to_close(self.start_to_close)
-            .heartbeat(self.heartbeat)
             .max_waiting(self.max_waiting)
-            .metadata(self.metadata.entries())
-            .limit(self.limit.limit());
+            .metadata(self.metadata.entries());
+        // The job inherits each option whose setter is not called.
+        if !self.needs.is_empty() {
+            options = options.needs(&self.needs);
+        }
+        options = self.limit.limit().into_iter().fold(options, TaskOptions::limit);
+        options = self.initial_backoff.into_iter().fold(options, TaskOptions::initial_backoff);
+        options = self.backoff_factor.into_iter().fold(options, TaskOptions::backoff_factor);
+        options = self.max_backoff.into_iter().fold(options, TaskOptions::max_backoff);
+        options = self.start_to_close.into_iter().fold(options, TaskOptions::start_to_close);
+        options = self.heartbeat.into_iter().fold(options, TaskOptions::heartbeat);
         options = self.max_attempts.into_iter().fold(options, TaskOptions::max_attempts);
         options = self.not_before_ms.into_iter().fold(options, TaskOptions::not_before_ms);
         options = self.key.iter().fold(options, TaskOptions::key);

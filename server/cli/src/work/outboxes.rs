@@ -45,6 +45,8 @@ pub(super) struct Outboxes {
     root: String,
     tables: Vec<String>,
     max_receipts: u64,
+    /// The former names of the tasks, each with the current name.
+    aliases: Vec<(String, String)>,
     /// The children that have loaded the application, in the order in which they are asked.
     children: VecDeque<ChildId>,
     sender: mpsc::UnboundedSender<PendingQuery>,
@@ -61,6 +63,7 @@ impl Outboxes {
             root: String::new(),
             tables: Vec::new(),
             max_receipts: 0,
+            aliases: Vec::new(),
             children: VecDeque::new(),
             sender,
             incoming,
@@ -77,6 +80,7 @@ impl Outboxes {
             self.root = app.root.clone();
             self.tables = app.outboxes.clone();
             self.max_receipts = app.max_receipts;
+            self.aliases = app.aliases();
             monitor.declare_outboxes(&self.root, &self.tables);
             for outbox in (0..self.tables.len()).filter(|_| monitor.is_enabled()) {
                 self.tasks.spawn(count_rows(outbox, self.database(outbox), monitor.clone()));
@@ -116,7 +120,8 @@ impl Outboxes {
     pub(super) fn start_relays(&mut self, queue: impl Fn(&str) -> TaskQueue, monitor: &Monitor) {
         for (outbox, table) in self.tables.iter().enumerate() {
             let relay = Relay::new(queue(&self.root), table, self.database(outbox));
-            self.tasks.spawn(relay.max_receipts(self.max_receipts).run());
+            self.tasks
+                .spawn(relay.max_receipts(self.max_receipts).aliases(self.aliases.clone()).run());
         }
         if monitor.is_enabled() && !self.tables.is_empty() {
             self.tasks.spawn(measure_receipts(queue(&self.root), monitor.clone()));

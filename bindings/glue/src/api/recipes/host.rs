@@ -147,6 +147,7 @@ static TASK_QUEUE: &[Operation] = &[
             ROOT,
             arg("table", Kind::Text, "The name of the outbox among those of its App."),
             arg("max_receipts", Kind::U32, "The number of receipts to keep, or 0 for the default."),
+            arg("aliases", Kind::Properties, "The current name for each former name of a task."),
             opt(
                 "ids",
                 Kind::TextList,

@@ -86,6 +86,7 @@ impl Recipes {
             answer.map(Result::unwrap_or_default).boxed()
         });
         let relay = Relay::new((*queue).clone(), &call.text("table")?, database)
+            .aliases(call.properties("aliases")?)
             .max_receipts(call.u32("max_receipts")?.into());
         let work = if ids.is_empty() { relay.run().map(drop).boxed() } else { relay.run_once(ids) };
         let exchange = Mutex::new(Exchange { queries, asked: None });

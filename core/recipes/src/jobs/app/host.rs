@@ -14,6 +14,7 @@ use std::time::Duration;
 use crate::jobs::app::host::worker::AppWorkerBuilder;
 use crate::jobs::declared::periods::{DEFAULT_KEEP_RESULTS, Periods};
 use crate::jobs::model::schedule::definition::ScheduleDefinition;
+use crate::jobs::worker::definitions::TaskDefinitions;
 
 /// The definition of an application: its queue, its tasks and its schedules.
 ///
@@ -36,6 +37,7 @@ pub struct AppHost {
     schedules: Option<Vec<ScheduleDefinition>>,
     /// The current name for each former name of a task.
     aliases: BTreeMap<String, String>,
+    definitions: TaskDefinitions,
     abilities: Vec<String>,
     keep_results: Option<Duration>,
     keep_failed: Option<Duration>,
@@ -50,6 +52,7 @@ impl AppHost {
             tasks: Vec::new(),
             schedules: Some(Vec::new()),
             aliases: BTreeMap::new(),
+            definitions: TaskDefinitions::default(),
             abilities: Vec::new(),
             keep_results: Some(DEFAULT_KEEP_RESULTS),
             keep_failed: None,
@@ -71,10 +74,16 @@ impl AppHost {
     }
 
     /// Adds former names of tasks, each with the current name. Each worker stores them when it
-    /// starts, for the command line and the console.
+    /// starts, for the command line and the console, and copies the pause and the limit of a former
+    /// name that is new.
     pub fn aliases(mut self, aliases: impl IntoIterator<Item = (String, String)>) -> AppHost {
         self.aliases.extend(aliases);
         self
+    }
+
+    /// Sets the definitions of the tasks, from which remote jobs inherit their options.
+    pub fn definitions(self, definitions: TaskDefinitions) -> AppHost {
+        AppHost { definitions, ..self }
     }
 
     /// Leaves the stored schedules and aliases of the tasks alone, because an application in

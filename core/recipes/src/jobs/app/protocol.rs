@@ -20,7 +20,9 @@ use serde::{Deserialize, Serialize};
 use super::json_text::decode_payload;
 use crate::ScheduleDefinition;
 pub use crate::base::work_child::CHILD_VARIABLE;
-use crate::internal::{AppHost, AttemptTerms, HandlerEnding, HandlerOutcome, Start};
+use crate::internal::{
+    AppHost, AttemptTerms, HandlerEnding, HandlerOutcome, Start, TaskDefinitions,
+};
 use crate::jobs::model::options::millis;
 
 /// The descriptor on which a child finds its socket.
@@ -55,6 +57,9 @@ pub struct AppDefinition {
     /// The schedules. Only an App in Python or Node sends this field.
     #[serde(default, skip_serializing)]
     pub schedules: Option<Vec<ScheduleDefinition>>,
+    /// The options that remote jobs inherit. Only an App in Python or Node sends this field.
+    #[serde(default, skip_serializing)]
+    pub definitions: TaskDefinitions,
     /// A distinct name for each outbox. The child answers [`SupervisorMessage::Query`] for them.
     #[serde(default)]
     pub outboxes: Vec<String>,
@@ -64,17 +69,23 @@ impl AppDefinition {
     /// Returns the host that runs this application's schedules, master and worker.
     pub fn host(&self) -> AppHost {
         let period = |ms: Option<u64>| ms.filter(|ms| *ms > 0).map(Duration::from_millis);
-        let alias = |task: &TaskDefinition| Some((task.name.clone(), task.alias_of.clone()?));
         let host = match self.schedules.clone() {
             Some(schedules) => AppHost::new(&self.root).schedules(schedules),
             None => AppHost::new(&self.root).without_declarations(),
         };
         host.tasks(self.tasks.iter().map(|task| &task.name))
-            .aliases(self.tasks.iter().filter_map(alias))
+            .aliases(self.aliases())
+            .definitions(self.definitions.clone())
             .abilities(&self.abilities)
             .keep_results(period(self.keep_results_ms))
             .keep_failed(period(self.keep_failed_ms))
             .max_results(self.max_results.unwrap_or(0))
+    }
+
+    /// Returns each former name of a task, with its current name.
+    pub fn aliases(&self) -> Vec<(String, String)> {
+        let alias = |task: &TaskDefinition| Some((task.name.clone(), task.alias_of.clone()?));
+        self.tasks.iter().filter_map(alias).collect()
     }
 }
 

@@ -142,7 +142,8 @@ impl JobStore<'_> {
     pub async fn resume_task(&mut self, names: &[String]) -> Result<(), Error> {
         match self {
             Self::Servers(queue) => {
-                for name in names {
+                // A worker that starts meanwhile may copy a former name's pause to the current one.
+                for name in names.iter().rev() {
                     queue.resume_task(name).await?;
                 }
             }

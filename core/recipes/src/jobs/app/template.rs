@@ -7,6 +7,7 @@
 
 mod calls;
 mod canonical;
+mod definitions;
 mod dialect;
 mod given;
 mod retention;
@@ -25,6 +26,7 @@ pub use self::retention::Retention;
 use self::schedule::Declaration;
 use crate::base::session::invalid_argument;
 use crate::jobs::model::options::TaskOptions;
+use crate::jobs::record::option_set::OptionSet;
 
 /// The options that an `on_failure` task cannot have as functions, because no code of the
 /// application runs when its job is created. A fairness key only affects the order, and is dropped.
@@ -37,6 +39,8 @@ pub struct Templates(Arc<Registry>);
 struct Registry {
     dialect: &'static Dialect,
     defaults: Given,
+    /// The inheritable options that the defaults mention, even as null.
+    defaulted: OptionSet,
     /// The task that the defaults have as `on_failure`, unless they only name it.
     default_handler: Option<Template>,
     state: Mutex<RegistryState>,
@@ -61,6 +65,10 @@ struct Definition {
     name: String,
     aliases: Vec<String>,
     given: Given,
+    /// The inheritable options that the task or a call mentions, even as null.
+    mentioned: OptionSet,
+    /// Whether another program defines the task, so that its jobs inherit the other options.
+    is_remote: bool,
     /// The converted options. An SDK may report an invalid one only when a job is submitted.
     options: Result<TaskOptions, Error>,
     /// The task of `on_failure`, unless the option only names it.
@@ -80,10 +88,17 @@ impl Templates {
         defaults: &str,
         handler: Option<Template>,
     ) -> Result<Templates, Error> {
-        let defaults = Given::default().with(Given::parse(defaults)?);
+        let defaults = Given::parse(defaults)?;
+        let defaulted = defaults.inheritable();
+        let defaults = Given::default().with(defaults);
         defaults.check_early(dialect)?;
-        let registry =
-            Registry { dialect, defaults, default_handler: handler, state: Mutex::default() };
+        let registry = Registry {
+            dialect,
+            defaults,
+            defaulted,
+            default_handler: handler,
+            state: Mutex::default(),
+        };
         Ok(Templates(Arc::new(registry)))
     }
 
@@ -95,12 +110,15 @@ impl Templates {
     pub fn template(
         &self,
         mut names: Vec<String>,
+        is_remote: bool,
         options: &str,
         handler: Option<Template>,
     ) -> Result<Template, Error> {
         let name = if names.is_empty() { String::new() } else { names.remove(0) };
         let definition = self.0.with_defaults(name, names).with(Given::parse(options)?, handler)?;
-        Template::new(definition).checked()
+        let template = Template::new(Definition { is_remote, ..definition });
+        template.check_limit_of_aliases()?;
+        template.checked()
     }
 }
 
@@ -109,7 +127,7 @@ impl Registry {
         lock(&self.state)
     }
 
-    /// Returns a task that has only the defaults.
+    /// Returns a remote task that has only the defaults.
     fn with_defaults(self: &Arc<Self>, name: String, aliases: Vec<String>) -> Definition {
         let is_own =
             |handler: &str| handler == name || aliases.iter().any(|alias| alias == handler);
@@ -125,6 +143,8 @@ impl Registry {
             name,
             aliases,
             given,
+            mentioned: OptionSet::EMPTY,
+            is_remote: true,
             options: Ok(TaskOptions::new()),
             handler,
             has_own_key: false,
@@ -141,6 +161,7 @@ impl Registry {
 impl Definition {
     fn with(&self, overrides: Given, handler: Option<Template>) -> Result<Definition, Error> {
         let handler = if overrides.mentions("on_failure") { handler } else { self.handler.clone() };
+        let mentioned = self.mentioned | overrides.inheritable();
         let given = self.given.clone().with(overrides);
         given.check_early(self.dialect)?;
         Ok(Definition {
@@ -148,16 +169,22 @@ impl Definition {
             name: self.name.clone(),
             aliases: self.aliases.clone(),
             given,
+            mentioned,
             options: Ok(TaskOptions::new()),
             handler,
             ..*self
         })
     }
+
+    /// Converts the task's options, or some of them.
+    fn convert(&self, given: &Given) -> Result<TaskOptions, Error> {
+        Ok(given.convert(self.dialect)?.with_own(self.is_remote.then_some(self.mentioned)))
+    }
 }
 
 impl Template {
     fn new(mut definition: Definition) -> Template {
-        definition.options = definition.given.convert(definition.dialect);
+        definition.options = definition.convert(&definition.given);
         Template(Arc::new(definition))
     }
 
@@ -257,9 +284,10 @@ impl Template {
         enclosing.push(self.clone());
         self.check_handler(&handler)?;
         let given = &handler.0.given;
-        let own = given.without(given.functions()).convert(handler.0.dialect)?;
+        let own = handler.0.convert(&given.without(given.functions()))?;
         let own = handler.with_handler(own.with_job_key(&handler.0.name), enclosing)?;
-        Ok(if own == TaskOptions::new() { options } else { options.on_failure_options(own) })
+        let is_implied = own == options.implied_failure_options();
+        Ok(if is_implied { options } else { options.on_failure_options(own) })
     }
 
     fn handler(&self) -> Option<Template> {

@@ -216,7 +216,7 @@ impl ClaimPolicy {
                         return None;
                     }
                     backlog.skip_ahead(&mut candidate, skip);
-                    return selection.take(backlog, &candidate, group);
+                    return selection.take(backlog, &candidate, group, None);
                 }
                 Some(_) => selection.refuse(&candidate),
                 None => selection.await_record(backlog, &candidate),

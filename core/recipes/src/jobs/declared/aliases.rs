@@ -1,6 +1,6 @@
 //! Reads and stores the former names of an App's tasks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use pinfold_client::{Client, Error};
 
@@ -16,14 +16,15 @@ pub(crate) async fn read_aliases(client: &Client, layout: &Layout) -> Result<Ali
     Ok(found.map(|(data, _)| Aliases::decode(&data)).unwrap_or_default())
 }
 
-/// Replaces the aliases of `tasks` with `renamed`. Writes nothing if they are unchanged.
+/// Stores what [`Aliases::declaring`] returns. Writes nothing if the aliases are unchanged.
 pub(crate) async fn declare_aliases(
     client: &Client,
     layout: &Layout,
     fence: &Fence,
     tasks: &[String],
     renamed: &BTreeMap<String, String>,
+    running: &BTreeSet<(String, String)>,
 ) -> Result<(), Error> {
-    let declare = |stored: &Aliases| stored.declaring(tasks, renamed);
+    let declare = |stored: &Aliases| stored.declaring(tasks, renamed, running);
     update_shared(client, layout, fence, &layout.aliases(), declare).await.map(drop)
 }

@@ -115,9 +115,11 @@ impl Inspector<'_> {
         let control = context.controls.get(job.head.options.needs.task());
         let control = control.cloned().unwrap_or_default();
         let usage =
-            Restrictions::limits(&job.head, &control).map(|limit| match (standing, limit) {
-                (Standing::Due { .. }, Some(limit)) => self.limit_usage(&limit, context),
-                _ => LimitUsage::default(),
+            Restrictions::limits(&job.head, &control, &context.workforce).map(|limit| {
+                match (standing, limit) {
+                    (Standing::Due { .. }, Some(limit)) => self.limit_usage(&limit, context),
+                    _ => LimitUsage::default(),
+                }
             });
         let restrictions = Restrictions { control, usage };
         let follows =

@@ -401,12 +401,13 @@ impl Backlog {
         self.rounds.advance(self.generation)
     }
 
-    /// Restores a job that was taken from the backlog but could not be assigned.
+    /// Restores a job that was taken from the backlog but could not be assigned. If its record may
+    /// have inherited options for that assignment, it is read again.
     pub(crate) fn put_back(&mut self, ready: Ready) {
         if let Some(job) = CompactId::of(&ready.job)
             && self.metadata(job).is_some_and(|metadata| !metadata.has_expired)
         {
-            self.enter(job, Some(ready));
+            self.enter(job, Some(ready).filter(|ready| !ready.has_inherited));
         }
     }
 

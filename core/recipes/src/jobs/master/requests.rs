@@ -32,6 +32,7 @@ use crate::jobs::master::workers::AssignmentTerms;
 use crate::jobs::model::deadlines::{FoundStarts, Overdue};
 use crate::jobs::read::controls::{Controls, read_controls};
 use crate::jobs::record::compact::CompactId;
+use crate::jobs::record::option_set::OptionSet;
 use crate::jobs::record::starts::StartRecord;
 use crate::jobs::record::{Cause, DeadHead, JobHead, JobId, WorkerHead, worker_head};
 use crate::jobs::settle::job_log;
@@ -454,6 +455,9 @@ pub(super) fn prepare_for_assignment(client: &Client, ready: &mut Ready, max_att
         ready.head.scheduling.assignments.max(is_planted(client, Failpoint::IgnoreInputs).into());
     if is_planted(client, Failpoint::RetryTogether) {
         ready.head.scheduling.keep_apart_ms = 0;
+    }
+    if is_planted(client, Failpoint::IgnoreInheritedLimit) {
+        ready.head.options.own = ready.head.options.own.map(|own| own | OptionSet::LIMIT);
     }
     ready.delay_if_returned();
 }

@@ -8,6 +8,7 @@
 //! reply to finish an operation that this master started.
 
 mod action;
+mod inheritance;
 mod lingering;
 mod owners;
 mod planning;
@@ -20,9 +21,11 @@ use pinfold_client::EventKind;
 use tokio::time::Instant;
 
 pub(crate) use self::action::{Action, AssignFailure};
+use self::inheritance::DefinedLimits;
 use self::lingering::LingeringJobs;
 use self::owners::Owners;
 pub(crate) use self::scan::{FoundAssignment, ListedAssignment, QueueSnapshot};
+use crate::base::payload::MAX_PAYLOAD;
 use crate::jobs::layout::QueueNode;
 use crate::jobs::master::assignment_request::AssignmentRequests;
 use crate::jobs::master::backlog::unknown::UnknownTasks;
@@ -60,7 +63,9 @@ pub(crate) struct Scheduler {
     pub(crate) graph: Graph,
     workers: Workers,
     tasks: TaskControls,
-    /// Whether the workers' abilities or the held tasks have changed since the last plan.
+    defined_limits: DefinedLimits,
+    /// Whether the workers' abilities, their definitions or the held tasks have changed since the
+    /// last plan.
     has_service_changed: bool,
     limiter: Limiter,
     lingering: LingeringJobs,
@@ -77,6 +82,8 @@ pub(crate) struct Scheduler {
     pub(crate) awaits_rollback: bool,
     /// Whether to omit the events that would be reported for every job.
     pub(crate) is_muted: bool,
+    /// The limit on a job's payload and links together, in bytes.
+    pub(crate) max_payload: usize,
     unknown_tasks: UnknownTasks,
     owners: Owners,
     /// The assignments of vanished workers that have not been reclaimed yet.
@@ -125,6 +132,7 @@ impl Scheduler {
             graph: Graph::default(),
             workers: Workers::default(),
             tasks: TaskControls::default(),
+            defined_limits: DefinedLimits::default(),
             has_service_changed: true,
             limiter: Limiter::new(now),
             lingering: LingeringJobs::new(now),
@@ -135,6 +143,7 @@ impl Scheduler {
             is_paused: false,
             awaits_rollback: false,
             is_muted: false,
+            max_payload: MAX_PAYLOAD,
             unknown_tasks: UnknownTasks::default(),
             owners: Owners::default(),
             orphans: BTreeSet::new(),
@@ -507,11 +516,10 @@ impl Scheduler {
         let Some(head) = head else { return };
         self.workers.has_shared_prefetch = false;
         self.limiter.set_lingering(worker, &head.lingering_keys);
-        let before = state.head.as_ref().map(|before| &before.abilities);
-        self.has_service_changed |= before != Some(&head.abilities);
-        if state.head.replace(head).is_none() {
+        if state.head.is_none() {
             out.push(Action::Emit(MasterEvent::WorkerJoined { worker: worker.to_owned() }));
         }
+        self.has_service_changed |= state.set_head(worker, head);
     }
 
     /// Records the result of reading a job. `ready` is `None` if the job no longer exists or must

@@ -10,11 +10,13 @@ use tokio::time::Instant;
 
 use crate::jobs::master::backlog::{AbilitySet, AbilitySets, Candidate, LaneId, Ready};
 use crate::jobs::master::strategy::{Strategy, WaitingJob, WorkerLoad};
+use crate::jobs::model::definition::{Definition, Definitions};
 use crate::jobs::model::isolation::{ISOLATION_PATIENCE, Suspects, Suspicion};
 use crate::jobs::model::offers::Downloads;
 use crate::jobs::model::placement::{Objection, Throttle, acceptable, preferred};
 use crate::jobs::record::key_limit::KeyLimit;
 use crate::jobs::record::links::Links;
+use crate::jobs::record::needs::split_tasks;
 use crate::jobs::record::{JobHead, JobId, Timeouts, WorkerHead};
 
 /// The longest time for which a retry waits for a busy worker that has not failed the job.
@@ -65,6 +67,8 @@ pub(crate) struct WorkerState {
     /// The worker's record, or `None` until it has been read. A worker without a record receives no
     /// jobs.
     pub(crate) head: Option<WorkerHead>,
+    /// The parsed definitions of `head`.
+    definitions: Definitions,
     /// The position of the worker's abilities among the distinct ones of all workers.
     pub(super) group: usize,
     /// The number of jobs that the worker may hold beyond its capacity.
@@ -85,6 +89,27 @@ pub(crate) struct WorkerState {
 }
 
 impl WorkerState {
+    /// Sets the record of the worker `id`. Returns `true` if the abilities or the definitions have
+    /// changed.
+    pub(super) fn set_head(&mut self, id: &str, head: WorkerHead) -> bool {
+        let before = self.head.take();
+        let is_redefined = before.as_ref().is_none_or(|it| it.definitions != head.definitions);
+        if is_redefined {
+            self.definitions = Definitions::parse(&head.definitions);
+            for error in &self.definitions.problems {
+                tracing::warn!(%error, worker = id, "ignoring a malformed definition of a task");
+            }
+        }
+        let has_changed = is_redefined || before.is_none_or(|it| it.abilities != head.abilities);
+        self.head = Some(head);
+        has_changed
+    }
+
+    /// Returns the definition from which a job inherits on this worker, if any.
+    pub(super) fn definition_for(&self, head: &JobHead) -> Option<&Definition> {
+        head.options.own.and_then(|_| self.definitions.of(head.options.needs.task()))
+    }
+
     pub(crate) fn load(&self) -> usize {
         self.assigned.len() + self.pending.len()
     }
@@ -114,9 +139,13 @@ impl WorkerState {
         (needs_own_process || slots.tasks.contains(task)).then_some(slots.capacity as usize)
     }
 
-    /// Returns `false` if the worker would have no process for such a job.
-    fn has_process_for(&self, task: &str, needs_own_process: bool) -> bool {
-        let capacity = self.exclusive_capacity(task, needs_own_process);
+    /// Returns `false` if the worker would have no process for the job.
+    fn has_process_for(&self, head: &JobHead) -> bool {
+        let needs_own_process = match self.definition_for(head) {
+            Some(definition) => definition.needs_own_process(head),
+            None => head.needs_own_process(),
+        };
+        let capacity = self.exclusive_capacity(head.options.needs.task(), needs_own_process);
         capacity.is_none_or(|capacity| self.exclusive.len() < capacity)
     }
 
@@ -243,6 +272,20 @@ impl Workers {
         distinct
     }
 
+    /// Returns the narrowest limit that the workers define for each task.
+    pub(super) fn defined_limits(&self) -> BTreeMap<String, KeyLimit> {
+        let mut limits = BTreeMap::<String, KeyLimit>::new();
+        for state in self.states.values().filter(|state| state.definitions.has_limit()) {
+            let abilities = state.head.as_ref().map_or(&[][..], |head| &head.abilities);
+            for task in split_tasks(abilities).0 {
+                let limit = state.definitions.of(task).and_then(|defined| defined.limit(task));
+                let narrowest = limit.into_iter().chain(limits.remove(task));
+                limits.extend(narrowest.reduce(KeyLimit::narrower).map(|it| (task.to_owned(), it)));
+            }
+        }
+        limits
+    }
+
     /// Returns the workers that may receive `ready`, the record of a candidate that has been due
     /// for `waited`, and that the workers in `groups` can run. For an isolated attempt, this also
     /// reserves a worker.
@@ -273,8 +316,7 @@ impl Workers {
         let is_patient = waited < RETRY_PATIENCE && !is_overdue;
         let mut pool = acceptable(capable, &ready.head, is_patient);
 
-        let task = lane.needs.task();
-        pool.retain(|(_, (_, state))| state.has_process_for(task, lane.needs_own_process));
+        pool.retain(|(_, (_, state))| state.has_process_for(&ready.head));
         if lane.is_isolated() {
             isolate(&mut pool, reservations, lane, now);
         } else {

@@ -8,6 +8,7 @@ use pinfold_client::Error;
 use super::{Agenda, MemoryQueue, Step};
 use crate::base::payload::MAX_PAYLOAD;
 use crate::base::session::invalid_argument;
+use crate::jobs::model::job_key::TaskKeys;
 use crate::jobs::model::options::key_policy::{HolderStage, KeyDecision, KeyPolicy};
 use crate::jobs::queue::batch::{CallOrder, JobBatch};
 use crate::jobs::record::compact::CompactId;
@@ -42,7 +43,10 @@ impl MemoryQueue {
         for (index, (payload, options)) in jobs.into_iter().enumerate() {
             let policy = options.key_policy()?;
             let mut head = options.head(&payload, self.now_ms, MAX_PAYLOAD)?;
-            let holder = options.key.as_ref().and_then(|key| self.name_of(self.holder(key)?));
+            if let Some(key) = options.task_keys().and_then(|keys| self.former_key(&keys, policy)) {
+                head.options.key = key;
+            }
+            let holder = self.holder(&head.options.key).and_then(|job| self.name_of(job));
             if let Some(holder) = &holder {
                 head.options.check_key_holder(holder)?;
             }
@@ -112,6 +116,16 @@ impl MemoryQueue {
     /// Returns the job that has `key`.
     pub(super) fn holder(&self, key: &str) -> Option<&JobId> {
         self.keys.get(key).filter(|job| self.jobs.contains_key(*job))
+    }
+
+    /// Returns the key under a former name of the task, if a job with it affects a submission.
+    fn former_key(&self, keys: &TaskKeys, policy: KeyPolicy) -> Option<String> {
+        let is_affected = |job: &JobId| {
+            self.name_of(job).is_some_and(|task| keys.has_name(&task))
+                && (!self.is_finished(job)
+                    || policy.decide(HolderStage::Finished) == KeyDecision::Keep)
+        };
+        keys.former().find(|key| self.holder(key).is_some_and(is_affected)).map(str::to_owned)
     }
 
     fn stage_of(&self, holder: &JobId) -> HolderStage {

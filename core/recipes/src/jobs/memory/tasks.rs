@@ -36,7 +36,7 @@ impl MemoryQueue {
     pub fn find_job(&self, names: &[String], key: &str) -> Option<JobId> {
         names.iter().find_map(|name| {
             let holder = self.holder(&job_key(name, key))?;
-            (self.name_of(holder)? == *name).then(|| holder.clone())
+            names.contains(&self.name_of(holder)?).then(|| holder.clone())
         })
     }
 

@@ -60,7 +60,13 @@ impl JobHead {
     /// By default that includes a last attempt, so that a neighbour can neither make the job a
     /// dead letter nor make it start again.
     pub(crate) fn needs_own_process(&self) -> bool {
-        self.is_suspect() || (self.is_last_attempt() && !self.options.share_last_attempt)
+        self.needs_own_process_with(self.options.max_attempts, self.options.share_last_attempt)
+    }
+
+    /// Returns what [`JobHead::needs_own_process`] would if the job had these two options.
+    pub(crate) fn needs_own_process_with(&self, max_attempts: Option<u32>, shares: bool) -> bool {
+        let is_last = self.attempt >= max_attempts.unwrap_or(DEFAULT_MAX_ATTEMPTS);
+        self.is_suspect() || (is_last && !shares)
     }
 
     /// Returns `true` if this attempt of a suspect must run by itself. Without that, a harmless

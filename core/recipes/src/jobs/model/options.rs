@@ -2,8 +2,9 @@
 
 mod failure;
 mod getters;
+pub(crate) mod inheritance;
 pub(crate) mod key_policy;
-mod stored_call;
+pub(crate) mod stored_call;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,13 +14,14 @@ use pinfold_client::Error;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::base::session::invalid_argument;
-use crate::jobs::model::job_key::job_key;
+use crate::jobs::model::job_key::{TaskKeys, job_key};
 use crate::jobs::model::options::key_policy::{KeyPolicy, KeyUntil};
 use crate::jobs::record::compact::CompactId;
 use crate::jobs::record::key_limit::KeyLimit;
 use crate::jobs::record::links::{Links, MAX_INPUTS};
 use crate::jobs::record::metadata::{self, Metadata};
 use crate::jobs::record::needs::Needs;
+use crate::jobs::record::option_set::{Inheritable, OptionSet};
 use crate::jobs::record::pointers::find_placeholders;
 use crate::jobs::record::{
     JobBackoff, JobHead, JobId, MAX_KEY, Scheduling, StoredOptions, Timeouts, is_default,
@@ -49,6 +51,9 @@ pub fn check_name(name: &str) -> Result<(), Error> {
 /// The leading master enforces the deadlines. If there is no master, the workers that claim jobs
 /// enforce them. Points in time refer to the servers' clock.
 ///
+/// If an App in Python or Node defines the job's task, the job inherits the attempts, the backoff,
+/// the time limits, the limit, the needs and `on_failure` of that definition, unless you set them.
+///
 /// ```
 /// use std::time::Duration;
 ///
@@ -62,7 +67,7 @@ pub fn check_name(name: &str) -> Result<(), Error> {
 ///
 /// The options can also be deserialized from a map with the names that the bindings use, such as
 /// `{"name": "report", "start_to_close_ms": 600000}`. There, 0 or an empty string leaves an option
-/// without a default unset.
+/// without a default unset. A job with such options inherits nothing.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 #[must_use]
@@ -83,7 +88,7 @@ pub struct TaskOptions {
     max_attempts: Option<u32>,
     initial_backoff_ms: u64,
     backoff_factor: f64,
-    max_backoff_ms: u64,
+    pub(super) max_backoff_ms: u64,
     backoff_jitter: f64,
     schedule_to_start_ms: u64,
     start_to_close_ms: u64,
@@ -107,6 +112,12 @@ pub struct TaskOptions {
     fairness_key: String,
     on_failure_options: Option<Box<TaskOptions>>,
     submit_once: bool,
+    /// See [`StoredOptions::own`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) own: Option<OptionSet>,
+    /// The former names of the job's task, under which an earlier job may have its key.
+    #[serde(skip)]
+    pub(crate) aliases: Vec<String>,
     /// The name of the submission's receipt, or an empty string.
     #[serde(skip)]
     pub(crate) receipt: String,
@@ -155,6 +166,7 @@ impl TaskOptions {
     /// Sets the abilities that a worker must have to receive the job.
     pub fn needs(self, needs: impl IntoIterator<Item = impl Into<String>>) -> TaskOptions {
         TaskOptions { needs: needs.into_iter().map(Into::into).collect(), ..self }
+            .giving(Inheritable::Needs)
     }
 
     /// Sets the priority, which defaults to 0. Higher priorities are assigned first, and equal
@@ -180,30 +192,31 @@ impl TaskOptions {
     /// Sets the maximum number of attempts before the job becomes a dead letter. By default, the
     /// master's limit applies. [`crate::UNLIMITED_ATTEMPTS`] sets no limit.
     pub fn max_attempts(self, attempts: u32) -> TaskOptions {
-        TaskOptions { max_attempts: Some(attempts), ..self }
+        TaskOptions { max_attempts: Some(attempts), ..self }.giving(Inheritable::MaxAttempts)
     }
 
     /// Sets the delay after the first failed attempt, which defaults to 1 second.
     pub fn initial_backoff(self, delay: Duration) -> TaskOptions {
         TaskOptions { initial_backoff_ms: millis(delay), ..self }
+            .giving(Inheritable::InitialBackoff)
     }
 
     /// Sets the factor by which the delay grows after each failed attempt. It must be at least 1,
     /// and defaults to 2.
     pub fn backoff_factor(self, factor: f64) -> TaskOptions {
-        TaskOptions { backoff_factor: factor, ..self }
+        TaskOptions { backoff_factor: factor, ..self }.giving(Inheritable::BackoffFactor)
     }
 
     /// Sets the maximum delay between two attempts, which defaults to 1 minute. While it has the
     /// default value, a longer initial backoff replaces it.
     pub fn max_backoff(self, delay: Duration) -> TaskOptions {
-        TaskOptions { max_backoff_ms: millis(delay), ..self }
+        TaskOptions { max_backoff_ms: millis(delay), ..self }.giving(Inheritable::MaxBackoff)
     }
 
     /// Shortens each delay between attempts by a random fraction of up to `jitter`, so that jobs
     /// that failed together do not retry together. It must be between 0, the default, and 1.
     pub fn backoff_jitter(self, jitter: f64) -> TaskOptions {
-        TaskOptions { backoff_jitter: jitter, ..self }
+        TaskOptions { backoff_jitter: jitter, ..self }.giving(Inheritable::BackoffJitter)
     }
 
     /// Limits how long the job may wait for a worker once it is due. After that, it becomes a dead
@@ -215,26 +228,26 @@ impl TaskOptions {
     /// Limits how long one attempt may run. After that, the job is reclaimed and the attempt
     /// counts as failed. The default, zero, means no limit.
     pub fn start_to_close(self, limit: Duration) -> TaskOptions {
-        TaskOptions { start_to_close_ms: millis(limit), ..self }
+        TaskOptions { start_to_close_ms: millis(limit), ..self }.giving(Inheritable::TimeLimit)
     }
 
     /// Limits how long a worker may go without reporting progress. After that, the job is
     /// reclaimed and the attempt counts as failed. With the default, zero, a hung worker keeps it.
     pub fn heartbeat(self, limit: Duration) -> TaskOptions {
-        TaskOptions { heartbeat_ms: millis(limit), ..self }
+        TaskOptions { heartbeat_ms: millis(limit), ..self }.giving(Inheritable::Heartbeat)
     }
 
     /// Sets how long the job's result is kept, instead of [`crate::MasterOptions::retention`].
     /// With zero, the master deletes the result within a second, and `Duration::MAX` keeps it
     /// forever. [`crate::MasterOptions::max_results`] still applies.
     pub fn keep_result(self, age: Duration) -> TaskOptions {
-        TaskOptions { keep_result_ms: millis(age).max(1), ..self }
+        TaskOptions { keep_result_ms: millis(age).max(1), ..self }.giving(Inheritable::KeepResult)
     }
 
     /// Lets the last attempt share a process with other jobs under `pinfold work --concurrency`.
     /// A job with only one attempt then fails if that process ends because of another job.
     pub fn share_last_attempt(self, share: bool) -> TaskOptions {
-        TaskOptions { share_last_attempt: share, ..self }
+        TaskOptions { share_last_attempt: share, ..self }.giving(Inheritable::ShareLastAttempt)
     }
 
     /// Sets a key, such as a customer. Within a priority, the keys that have waiting jobs take
@@ -247,12 +260,13 @@ impl TaskOptions {
     pub fn limit(self, limit: KeyLimit) -> TaskOptions {
         let KeyLimit { key: limit_key, max_running, max_starts, period_ms } = limit;
         TaskOptions { limit_key, max_running, max_starts, period_ms, ..self }
+            .giving(OptionSet::LIMIT)
     }
 
     /// Replaces the key of the limit.
     #[doc(hidden)]
     pub fn limit_key(self, limit_key: String) -> TaskOptions {
-        TaskOptions { limit_key, ..self }
+        TaskOptions { limit_key, ..self }.giving(Inheritable::LimitKey)
     }
 
     /// Sets an option that an App has computed from the arguments of a call.
@@ -279,6 +293,11 @@ impl TaskOptions {
             *key = job_key(name, key);
         }
         self
+    }
+
+    /// Returns the job's key under each name of its task, if it has a key and the task has aliases.
+    pub(crate) fn task_keys(&self) -> Option<TaskKeys> {
+        TaskKeys::new(self.key.as_ref()?, self.name.as_ref()?, &self.aliases)
     }
 
     /// Makes the submission fail with `QUEUE_FULL` if more than `jobs` jobs would be waiting in
@@ -355,7 +374,7 @@ impl TaskOptions {
     /// where `failure` has the fields `id`, `name`, `cause`, `reason`, `error_type` and
     /// `attempts`.
     pub fn on_failure(self, name: impl Into<String>) -> TaskOptions {
-        TaskOptions { on_failure: name.into(), ..self }
+        TaskOptions { on_failure: name.into(), ..self }.giving(Inheritable::OnFailure)
     }
 
     /// Sets the options of the job that [`TaskOptions::on_failure`] submits. They take at most
@@ -431,7 +450,7 @@ impl TaskOptions {
         let limit = head.key_limit.as_deref().cloned().unwrap_or_default();
         let name = Some(head.needs.task().to_owned()).filter(|name| !name.is_empty());
         let needs = head.needs.abilities().map(str::to_owned).collect();
-        TaskOptions {
+        let options = TaskOptions {
             name,
             key: (!head.key.is_empty()).then(|| head.key.clone()),
             key_until: String::new(),
@@ -463,8 +482,12 @@ impl TaskOptions {
             fairness_key: head.fairness_key.clone(),
             on_failure_options: head.failure_options().map(Box::new),
             submit_once: head.links.submits_once(),
+            own: head.own,
+            aliases: Vec::new(),
             receipt: String::new(),
-        }
+        };
+        // An unnamed job has no definition, so its header does not say what the caller has given.
+        if options.name.is_some() { options } else { inheritance::inherit_defaults(options) }
     }
 
     /// Validates the options and converts them into the header of a job with `payload`.
@@ -496,11 +519,11 @@ impl TaskOptions {
             links: self.links(payload, max_payload)?,
             key: self.key.clone().unwrap_or_default(),
             keep_result_ms: self.keep_result_ms,
-            backoff: JobBackoff {
-                initial_ms: self.initial_backoff_ms,
-                factor: self.backoff_factor,
-                max_ms: self.backoff_cap_ms(),
-            },
+            backoff: JobBackoff::new(
+                self.initial_backoff_ms,
+                self.backoff_factor,
+                self.max_backoff_ms,
+            ),
             backoff_jitter: self.backoff_jitter,
             timeouts: Timeouts {
                 schedule_to_start_ms: self.schedule_to_start_ms,
@@ -514,6 +537,7 @@ impl TaskOptions {
             debounced: (is_debounced || self.key.is_some()).then_some(is_debounced),
             replaces: self.replace && self.key.is_some(),
             fairness_key: self.fairness_key.clone(),
+            own: self.own.filter(|_| self.name.is_some()),
         };
 
         Ok(JobHead {
@@ -622,16 +646,6 @@ impl TaskOptions {
             limit.key = self.name.clone().unwrap_or_default();
         }
         limit.check().map(|()| Some(limit))
-    }
-
-    /// Returns the longest delay between attempts. The default limit never shortens the first
-    /// delay, but a limit that the caller has chosen does.
-    fn backoff_cap_ms(&self) -> u64 {
-        if self.max_backoff_ms == JobBackoff::default().max_ms {
-            self.max_backoff_ms.max(self.initial_backoff_ms)
-        } else {
-            self.max_backoff_ms
-        }
     }
 
     fn check(&self) -> Result<(), Error> {

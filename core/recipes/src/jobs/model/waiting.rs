@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::jobs::model::definition::Definitions;
 use crate::jobs::model::job::FoundJob;
 use crate::jobs::model::offers::LINGERING_LIMIT;
 use crate::jobs::model::state::Standing;
@@ -9,7 +10,7 @@ use crate::jobs::record::compact::CompactId;
 use crate::jobs::record::key_limit::{CountedLimit, KeyLimit};
 use crate::jobs::record::needs::Needs;
 use crate::jobs::record::task_control::TaskControl;
-use crate::jobs::record::{JobHead, JobId, WorkerHead};
+use crate::jobs::record::{JobHead, JobId, StoredOptions, WorkerHead};
 
 /// The maximum number of workers whose registrations a reader puts into a [`Workforce`].
 pub(crate) const MAX_WORKERS_READ: usize = 256;
@@ -68,6 +69,21 @@ pub(crate) struct Workforce {
     pub(crate) registered: usize,
     /// The readable registrations among the first [`MAX_WORKERS_READ`].
     pub(crate) workers: Vec<RegisteredWorker>,
+}
+
+impl Workforce {
+    /// Returns the limit that a job with these options would inherit now.
+    fn inherited_limit(&self, options: &StoredOptions) -> Option<KeyLimit> {
+        let task = options.needs.task();
+        let heads = self.workers.iter().map(|worker| &worker.head);
+        let mut published: Vec<_> = heads
+            .filter(|head| options.may_inherit_limit() && options.needs.task_is_in(&head.abilities))
+            .map(|head| &head.definitions)
+            .collect();
+        published.dedup();
+        let limit = |published| Definitions::parse(published).of(task)?.limit(task);
+        published.into_iter().filter_map(limit).reduce(KeyLimit::narrower)
+    }
 }
 
 #[derive(Debug)]
@@ -134,15 +150,20 @@ pub(crate) struct Restrictions {
 
 impl Restrictions {
     /// Returns the limits of a job, in the order of `usage`.
-    pub(crate) fn limits(head: &JobHead, control: &TaskControl) -> [Option<CountedLimit>; 2] {
-        let own = head.options.key_limit.as_deref().cloned().map(Arc::new);
+    pub(crate) fn limits(
+        head: &JobHead,
+        control: &TaskControl,
+        workforce: &Workforce,
+    ) -> [Option<CountedLimit>; 2] {
+        let inherited = || workforce.inherited_limit(&head.options).map(Arc::new);
+        let own = head.options.key_limit.clone().or_else(inherited);
         let own = own.map(|limit| CountedLimit { limit, other_keys: Vec::new() });
         [own, control.counted_limit(head.options.needs.task())]
     }
 
     /// Returns why a job has to wait, or `None` if its limits have room.
-    fn explain_limits(&self, head: &JobHead) -> Option<String> {
-        let [own, of_task] = Restrictions::limits(head, &self.control);
+    fn explain_limits(&self, head: &JobHead, workforce: &Workforce) -> Option<String> {
+        let [own, of_task] = Restrictions::limits(head, &self.control, workforce);
         let [own_usage, task_usage] = &self.usage;
         if let Some(counted) = of_task.filter(|counted| task_usage.exhausts(&counted.limit)) {
             let name = head.options.needs.task();
@@ -209,7 +230,7 @@ fn explain_due(found: &FoundJob, workforce: &Workforce, restrictions: &Restricti
     // A statement about every worker needs the registrations of all of them.
     let knows_all = *registered <= MAX_WORKERS_READ;
     let has_limit = head.options.key_limit.is_some() || !restrictions.control.limit().is_empty();
-    let reached_limit = restrictions.explain_limits(head);
+    let reached_limit = restrictions.explain_limits(head, workforce);
     let has_handler = |worker: &&RegisteredWorker| head.awaits_handler([&worker.head].into_iter());
     let has_work = |worker: &&RegisteredWorker| {
         CompactId::of(&found.id).is_some_and(|job| worker.head.lingering_jobs.contains(&job))

@@ -37,6 +37,15 @@ pub enum Query {
         /// The reason.
         error: String,
     },
+    /// Selects the IDs of the first rows that are kept with this error.
+    ListFailed {
+        /// The error.
+        error: String,
+        /// The maximum number of rows.
+        limit: u32,
+    },
+    /// Clears the errors of these rows.
+    Reopen(Vec<String>),
     /// Selects the [`OutboxStats`].
     Count,
     /// Selects the number of marks that say that permanent servers use the table, the other schemas
@@ -102,6 +111,7 @@ impl Columns {
             options: self.text(),
             max_waiting: self.number().unwrap_or(0).try_into().unwrap_or(u32::MAX),
             age_ms: self.number().unwrap_or(0),
+            aliases: Vec::new(),
         }
     }
 }

@@ -9,6 +9,7 @@ mod budget;
 pub(crate) mod database;
 mod role;
 
+use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -24,6 +25,7 @@ pub use self::database::Database;
 use self::database::ListedRow;
 use self::role::{Role, campaign};
 use crate::base::retry::Backoff;
+use crate::jobs::model::options::stored_call::describe_unknown_option;
 use crate::jobs::outbox::query::{Columns, Query};
 use crate::jobs::outbox::row::Row;
 use crate::jobs::outbox::submission::{RelayedQueue, RowFate, RowOutcomes};
@@ -50,6 +52,8 @@ const STANDBY_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_INTERVAL: Duration = Duration::from_secs(2);
 /// The minimum time between two searches past the rows that wait, which may be the whole table.
 const SKIP_INTERVAL: Duration = Duration::from_millis(500);
+/// The time between two searches for the rows that a relay of 0.2.0 has refused.
+const REOPEN_INTERVAL: Duration = Duration::from_secs(60);
 /// The minimum time between two warnings about the same obstacle.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -59,6 +63,8 @@ pub struct Relay {
     table: String,
     database: Database,
     max_receipts: u64,
+    /// The other names of each renamed task, under its current and its former names.
+    aliases: HashMap<String, Vec<String>>,
     budget: Budget,
 }
 
@@ -175,6 +181,7 @@ impl Relay {
             table: table.to_owned(),
             database,
             max_receipts: DEFAULT_MAX_RECEIPTS,
+            aliases: HashMap::new(),
             budget: Budget::default(),
         }
     }
@@ -183,6 +190,21 @@ impl Relay {
     #[must_use]
     pub fn max_receipts(self, count: u64) -> Relay {
         Relay { max_receipts: if count == 0 { self.max_receipts } else { count }, ..self }
+    }
+
+    /// Sets the App's former names of tasks, each with the current name. A row's key then also
+    /// finds a job under the other names of its task.
+    #[must_use]
+    pub fn aliases(mut self, aliases: impl IntoIterator<Item = (String, String)>) -> Relay {
+        let mut tasks = BTreeMap::new();
+        for (former, current) in aliases {
+            tasks.entry(current.clone()).or_insert_with(|| vec![current]).push(former);
+        }
+        for names in tasks.values() {
+            let others = |name| names.iter().filter(|other| *other != name).cloned().collect();
+            self.aliases.extend(names.iter().map(|name| (name.clone(), others(name))));
+        }
+        self
     }
 
     /// Relays rows and removes receipts until the future is dropped. It outlasts every error.
@@ -213,6 +235,7 @@ impl Relay {
         let mut role = Role::default();
         let mut binding = Binding::default();
         let mut warned_at = None::<Instant>;
+        let mut reopened_at = None::<Instant>;
         let mut caught_up_at = Instant::now();
         let mut pacing = PollPacing::new(caught_up_at);
         loop {
@@ -223,6 +246,7 @@ impl Relay {
             let progress = match self.list(pacing.skipped.unwrap_or_default(), limit).await {
                 Ok(first) if !is_active => {
                     pacing.skipped = None;
+                    reopened_at = None;
                     if !role.observe(first.into_iter().next().map(|row| row.id)) {
                         drop(timeout(STANDBY_INTERVAL, is_leader.changed()).await);
                     }
@@ -243,6 +267,14 @@ impl Relay {
                 obstacle: Some(error),
                 ..RelayProgress::default()
             });
+
+            // A relay of 0.2.0 can keep refusing rows while it helps this one.
+            if is_database_healthy && reopened_at.is_none_or(|at| at.elapsed() > REOPEN_INTERVAL) {
+                reopened_at = Some(Instant::now());
+                if let Err(error) = self.reopen_remote_rows().await {
+                    tracing::debug!(table = self.table, error, "cannot reopen refused outbox rows");
+                }
+            }
 
             role.record(progress.has_moved, progress.has_found);
             if is_database_healthy
@@ -304,7 +336,10 @@ impl Relay {
             let epoch = queue.epoch().await.map_err(|error| error.to_string())?;
             let ids = batch.iter().map(|row| row.id.clone()).collect();
             let rows = self.database.run(Query::Read(ids)).await?;
-            let rows: Vec<_> = rows.into_iter().map(Columns::into_row).collect();
+            let mut rows: Vec<_> = rows.into_iter().map(Columns::into_row).collect();
+            for row in &mut rows {
+                row.aliases = self.aliases.get(&row.task).cloned().unwrap_or_default();
+            }
             let RowOutcomes { fates, error } = queue.submit(&rows, epoch).await;
 
             let mut stored = Vec::new();
@@ -340,6 +375,23 @@ impl Relay {
         let table = &self.table;
         tracing::error!(table, id, error, "cannot submit an outbox row; keeping it with its error");
         self.database.run(Query::Fail { id, error }).await.map(drop)
+    }
+
+    /// Clears the error with which a relay of 0.2.0 keeps the row of a remote task.
+    async fn reopen_remote_rows(&self) -> Result<(), String> {
+        let error = describe_unknown_option("own");
+        let list = Query::ListFailed { error, limit: MAX_RELAYED_ROWS as u32 };
+        loop {
+            let rows = self.database.run(list.clone()).await?;
+            let ids: Vec<_> = rows.into_iter().map(|mut row| row.text()).collect();
+            let has_more = ids.len() == MAX_RELAYED_ROWS;
+            if !ids.is_empty() {
+                self.database.run(Query::Reopen(ids)).await?;
+            }
+            if !has_more {
+                return Ok(());
+            }
+        }
     }
 
     /// Deletes rows that have receipts, and releases those.

@@ -6,6 +6,7 @@ use sha2::{Digest, Sha256};
 
 use crate::base::payload::check_size_limit;
 use crate::base::session::invalid_argument;
+use crate::jobs::model::job_key::TaskKeys;
 use crate::jobs::model::options::TaskOptions;
 use crate::jobs::model::options::key_policy::KeyPolicy;
 use crate::jobs::record::JobHead;
@@ -21,6 +22,8 @@ pub struct Row {
     pub(crate) max_waiting: u32,
     /// The time since the row was inserted, on the database's clock.
     pub(super) age_ms: u64,
+    /// The other names that the relay's App knows for the task.
+    pub(super) aliases: Vec<String>,
 }
 
 /// A row that has been decoded and validated.
@@ -28,6 +31,8 @@ pub(crate) struct RowJob {
     pub(crate) head: JobHead,
     pub(crate) payload: Bytes,
     pub(crate) policy: KeyPolicy,
+    /// The job's key under each name of its task, if that has been renamed.
+    pub(crate) keys: Option<TaskKeys>,
 }
 
 impl Row {
@@ -51,6 +56,7 @@ impl Row {
             options: options.to_column(),
             max_waiting: options.max_waiting,
             age_ms: 0,
+            aliases: Vec::new(),
         })
     }
 
@@ -69,7 +75,9 @@ impl Row {
         {
             head.scheduling.outbox_wait_ms = due_ms;
         }
-        Ok(RowJob { head, payload: Bytes::copy_from_slice(self.payload.as_bytes()), policy })
+        let payload = Bytes::copy_from_slice(self.payload.as_bytes());
+        let keys = TaskKeys::new(&head.options.key, &self.task, &self.aliases);
+        Ok(RowJob { head, payload, policy, keys })
     }
 
     /// Returns the size of the payload and the options, in bytes.
@@ -131,7 +139,10 @@ mod tests {
     #[test]
     fn stored_form_is_stable() {
         let options = TaskOptions::new().name("send").key("k").max_waiting(5).priority(1);
-        assert_eq!(row("[]", &options).expect("valid").options, r#"{"key":"k","priority":1}"#);
+        assert_eq!(
+            row("[]", &options).expect("valid").options,
+            r#"{"key":"k","own":[],"priority":1}"#
+        );
         assert_eq!(key_hash("/shop", "k"), 0xbdbc_a014_eeae);
     }
 

@@ -241,21 +241,19 @@ impl OutboxTable {
                 let ids = binder.ids(ids);
                 format!("SELECT id, error, task, payload, options FROM {table} WHERE id IN ({ids})")
             }
-            // Given an `IN` list, InnoDB prefers to scan a small table. It then locks every row and
-            // gap, and waits for the application's open transactions. This join only looks up IDs.
-            Query::Delete(ids) if self.dialect == SqlDialect::Mysql && !ids.is_empty() => {
-                let ids = ids.iter().map(|id| format!("SELECT {} AS id", binder.bind(&**id)));
-                format!(
-                    "DELETE {table} FROM ({}) pinfold_ids STRAIGHT_JOIN {table} FORCE INDEX (id) \
-                     ON {table}.id = pinfold_ids.id",
-                    ids.collect::<Vec<_>>().join(" UNION ALL ")
-                )
-            }
-            Query::Delete(ids) => format!("DELETE FROM {table} WHERE id IN ({})", binder.ids(ids)),
+            Query::Delete(ids) => self.delete(&mut binder, ids),
             Query::Fail { id, error } => {
                 let error = binder.bind(error.replace('\0', "\\0"));
                 let id = binder.bind(&**id);
                 format!("UPDATE {table} SET error = {error} WHERE id = {id}")
+            }
+            Query::ListFailed { error, limit } => format!(
+                "SELECT id FROM {table} WHERE queue = {} AND error = {} ORDER BY seq LIMIT {limit}",
+                binder.bind(&*self.root),
+                binder.bind(&**error)
+            ),
+            Query::Reopen(ids) => {
+                format!("UPDATE {table} SET error = NULL WHERE id IN ({})", binder.ids(ids))
             }
             Query::Count => format!(
                 "SELECT COUNT(*) AS total, COUNT(error) AS failed, \
@@ -274,6 +272,21 @@ impl OutboxTable {
             ),
         };
         binder.finish(sql)
+    }
+
+    fn delete(&self, binder: &mut Binder, ids: &[String]) -> String {
+        let table = self.escape(&self.name);
+        if self.dialect != SqlDialect::Mysql || ids.is_empty() {
+            return format!("DELETE FROM {table} WHERE id IN ({})", binder.ids(ids));
+        }
+        // Given an `IN` list, InnoDB prefers to scan a small table. It then locks every row and
+        // gap, and waits for the application's open transactions. This join only looks up IDs.
+        let ids = ids.iter().map(|id| format!("SELECT {} AS id", binder.bind(&**id)));
+        format!(
+            "DELETE {table} FROM ({}) pinfold_ids STRAIGHT_JOIN {table} FORCE INDEX (id) \
+             ON {table}.id = pinfold_ids.id",
+            ids.collect::<Vec<_>>().join(" UNION ALL ")
+        )
     }
 
     /// Returns the statements that precede each [`Query`] in a transaction of the relay's own. They

@@ -3,7 +3,7 @@
 //! A row needs no job ID. After any failure, including a lost reply, the receipts show which rows
 //! are stored, and the others are simply submitted again.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use pinfold_client::{Client, Error, ErrorKind};
 use crate::base::driven::driven;
 use crate::base::payload::max_payload;
 use crate::base::retry::retry_on_disconnect;
+use crate::jobs::model::job_key::TaskKeys;
 use crate::jobs::outbox::receipt_removal::{Trimmer, expire, reach};
 use crate::jobs::outbox::row::{Row, RowJob};
 use crate::jobs::queue::{QueueInner, TaskQueue};
@@ -260,7 +261,8 @@ impl RowBatch<'_> {
         // For each key, the job that its next row may join, or `None` if that row must wait.
         let mut open: HashMap<&str, Option<usize>> = HashMap::new();
         for (position, PendingRow { job, max_waiting, .. }) in self.pending.iter().enumerate() {
-            let key = job.head.options.key.as_str();
+            // The rows of a renamed task share a key under all of its names.
+            let key = job.keys.as_ref().map_or(job.head.options.key.as_str(), TaskKeys::least);
             if let Some(slot) = open.get_mut(key) {
                 *slot = slot.filter(|index| {
                     let rows = &jobs[*index];
@@ -288,8 +290,10 @@ impl RowBatch<'_> {
         let QueueInner { client, layout, .. } = &**self.queue;
         let mut records = Vec::new();
         let mut policies = Vec::new();
-        for rows in jobs {
-            let RowJob { head, payload, policy } = &self.pending[rows[0]].job;
+        let mut renamed = BTreeMap::new();
+        for (index, rows) in jobs.iter().enumerate() {
+            let RowJob { head, payload, policy, keys } = &self.pending[rows[0]].job;
+            renamed.extend(keys.clone().map(|keys| (index, keys)));
             records.push((head.clone(), payload.clone()));
             policies.push(*policy);
             receipts.push(layout, rows.iter().map(|at| &self.pending[*at].id));
@@ -299,7 +303,8 @@ impl RowBatch<'_> {
         let submit = async move {
             let QueueInner { client, layout, sequencer, .. } = &*queue;
             let submission = Submission::new(client, layout, sequencer, records)?;
-            submission.with_key_policies(policies).with_row_receipts(receipts).run().await.map(drop)
+            let submission = submission.with_key_policies(policies).with_former_keys(renamed);
+            submission.with_row_receipts(receipts).run().await.map(drop)
         };
         driven(client, submit).await
     }

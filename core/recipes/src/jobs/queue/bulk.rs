@@ -53,7 +53,7 @@ impl TaskQueue {
         for name in names {
             // A name can contain the separator, so the job of another task can have the same key.
             if let Some((job, task)) = self.holder_of(&job_key(name, key)).await?
-                && task == *name
+                && names.contains(&task)
             {
                 return Ok(Some(job));
             }

@@ -1,8 +1,9 @@
 //! Pauses and limits all jobs of one task.
 
 use bytes::Bytes;
-use pinfold_client::ErrorCode::{NodeExists, QuotaExceeded};
-use pinfold_client::{Client, CreateMode, Error};
+use futures::future::try_join;
+use pinfold_client::ErrorCode::{NoNode, NodeExists, QuotaExceeded};
+use pinfold_client::{Client, CreateMode, Error, MultiOp};
 
 use super::pause::delete_marker;
 use super::{QueueInner, TaskQueue};
@@ -107,6 +108,21 @@ impl TaskQueue {
         retry_on_disconnect(client, || read_aliases(client, layout)).await
     }
 
+    /// Gives the task `current` the pause of its `former` name, and the limit unless it has one.
+    pub(crate) async fn copy_control(&self, former: &str, current: &str) -> Result<(), Error> {
+        let (copied, own) = try_join(self.task_control(former), self.task_control(current)).await?;
+        if copied.is_paused() && !own.is_paused() {
+            let QueueInner { client, layout, .. } = &*self.inner();
+            retry_on_disconnect(client, || copy_pause(client, layout, former, current)).await?;
+        }
+        if !copied.limit().is_empty() && own.limit().is_empty() {
+            let mut names = copied.limited_names(former);
+            names.push(current.to_owned());
+            self.limit_tasks(&names, copied.limit()).await?;
+        }
+        Ok(())
+    }
+
     async fn write_setting(&self, name: &str, setting: Setting, data: Bytes) -> Result<(), Error> {
         let QueueInner { client, layout, .. } = &*self.inner();
         check_name(name)?;
@@ -129,6 +145,21 @@ impl TaskQueue {
 /// Returns the path under which the changes to a task's pause and limit take turns.
 fn line(layout: &Layout, name: &str) -> String {
     layout.control(name, Setting::Paused)
+}
+
+/// Pauses the task `current`, unless `former` has been resumed in the meantime.
+async fn copy_pause(
+    client: &Client,
+    layout: &Layout,
+    former: &str,
+    current: &str,
+) -> Result<(), Error> {
+    let [from, to] = [former, current].map(|name| layout.control(name, Setting::Paused));
+    let create = layout.control_creator(client).await?.persistent_op(to, Bytes::new());
+    match client.multi(vec![MultiOp::Check { path: from, version: -1 }, create]).await {
+        Err(error) if error.is(NoNode) || error.is(NodeExists) => Ok(()),
+        copied => copied.map(drop),
+    }
 }
 
 /// Creates or replaces the setting at `path`.

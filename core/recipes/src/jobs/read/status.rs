@@ -335,7 +335,7 @@ impl StateReader {
         workforce: &Workforce,
     ) -> Result<Restrictions, Error> {
         let StateReader { client, layout, .. } = self;
-        let limits = Restrictions::limits(&job.head, &control);
+        let limits = Restrictions::limits(&job.head, &control, workforce);
         let mut restrictions = Restrictions { control, ..Restrictions::default() };
         for (usage, limit) in restrictions.usage.iter_mut().zip(limits) {
             if let Some(limit) = limit {

@@ -24,12 +24,23 @@ impl Aliases {
         decode(data).map(|(aliases, _)| aliases).unwrap_or_default()
     }
 
-    /// Returns the record after a worker that runs `tasks` has declared `renamed` for them.
-    pub(crate) fn declaring(&self, tasks: &[String], renamed: &BTreeMap<String, String>) -> Self {
-        let mut declared = self.clone();
-        declared.renamed.retain(|old, new| !tasks.contains(old) && !tasks.contains(new));
-        declared.renamed.extend(renamed.clone());
-        declared
+    /// Returns the record after a worker that runs `tasks` has declared `renamed` for them. The
+    /// stored aliases that are among those of `running` versions stay.
+    pub(crate) fn declaring(
+        &self,
+        tasks: &[String],
+        renamed: &BTreeMap<String, String>,
+        running: &BTreeSet<(String, String)>,
+    ) -> Aliases {
+        let mut kept = self.renamed.clone();
+        kept.retain(|old, new| {
+            let is_foreign = !tasks.contains(old) && !tasks.contains(new);
+            // A version that renames a task back reverses the alias.
+            let is_reversed = renamed.get(new) == Some(old);
+            is_foreign || (running.contains(&(old.clone(), new.clone())) && !is_reversed)
+        });
+        let renamed = renamed.clone().into_iter().chain(kept).collect();
+        Aliases { renamed, unknown: self.unknown.clone() }
     }
 
     /// Returns the name that the task has now.

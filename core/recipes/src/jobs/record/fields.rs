@@ -58,6 +58,7 @@ stored_keys!(StoredOptions {
     "debounced" => debounced,
     "replace" => replaces,
     "fair" => fairness_key,
+    "own" => own,
 } except key_limit, links);
 
 stored_keys!(Scheduling {

@@ -20,6 +20,7 @@ const JOB: &str = r#"{
     "key":"order-17","keep":5,"backoff":{"initial":6,"factor":1.5,"cap":7},"jitter":0.25,
     "limits":{"start":8,"close":9,"beat":10},"metadata":{"tenant":"north"},"share_last":true,
     "failure_type":"KeyError","exclusive":true,"debounced":false,"replace":true,"fair":"customer",
+    "own":["max_attempts"],
 
     "turn":11,"not_before":12,"delay":13,"waited":14,"progress":true,"from":"w1",
     "assigned_attempt":15,"unstarted":true,"apart":16,"offer":true,"ordinary":true,"ended":true,
@@ -61,6 +62,7 @@ fn options() -> StoredOptions {
         debounced: Some(false),
         replaces: true,
         fairness_key: "customer".into(),
+        own: Some(option_set::Inheritable::MaxAttempts.into()),
     }
 }
 
@@ -254,11 +256,12 @@ fn worker_keeps_its_stored_form() {
         failing: true,
         lingering_keys: vec!["acme".into()],
         lingering_jobs: vec![id("t-01")],
+        definitions: PublishedDefinitions::new(vec![json!({ "options": {} })]),
     };
     let json = r#"{
         "capacity":1,"prefetch":2,"abilities":["gpu"],"shares_tokens":true,"marks":true,
         "isolates":true,"exclusive":{"capacity":4,"functions":["resize"]},"failing":true,
-        "lingering":["acme"],"lingering_tasks":["t-01"]
+        "lingering":["acme"],"lingering_tasks":["t-01"],"definitions":[{"options":{}}]
     }"#;
     assert_stored(&head, json);
 }

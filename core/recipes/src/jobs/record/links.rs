@@ -64,6 +64,15 @@ impl Links {
         Stored { on_failure_options, ..self.to_stored() }.into()
     }
 
+    /// Replaces the `on_failure` job with that of `other`, which has no further links.
+    pub(crate) fn with_failure_job_of(&self, other: &Links) -> Links {
+        if self.is_empty() {
+            return other.clone();
+        }
+        let Stored { on_failure, on_failure_options, .. } = other.to_stored();
+        Stored { on_failure, on_failure_options, ..self.to_stored() }.into()
+    }
+
     pub(crate) fn with_submit_once(&self, submit_once: bool) -> Links {
         Stored { submit_once, ..self.to_stored() }.into()
     }

@@ -1,9 +1,11 @@
 //! The record with which a worker registers.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::Value;
 
 use super::is_default;
 use crate::base::payload::decode;
@@ -46,6 +48,8 @@ pub(crate) struct WorkerHead {
     /// The job of each such handler, whether or not it has a limit.
     #[serde(rename = "lingering_tasks", default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) lingering_jobs: Vec<CompactId>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub(crate) definitions: PublishedDefinitions,
 }
 
 impl WorkerHead {
@@ -68,6 +72,36 @@ pub(crate) struct ExclusiveSlots {
     /// The names of the tasks whose jobs never share a process.
     #[serde(rename = "functions", default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) tasks: BTreeSet<String>,
+}
+
+/// The definitions of a worker's tasks, which `model::definition` interprets. They are kept as
+/// plain JSON, so that a malformed one does not invalidate the registration.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct PublishedDefinitions(Arc<[Value]>);
+
+impl PublishedDefinitions {
+    pub(crate) fn new(entries: Vec<Value>) -> PublishedDefinitions {
+        PublishedDefinitions(entries.into())
+    }
+
+    pub(crate) fn entries(&self) -> &[Value] {
+        &self.0
+    }
+}
+
+impl Serialize for PublishedDefinitions {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.entries().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for PublishedDefinitions {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(PublishedDefinitions::new(match Value::deserialize(deserializer)? {
+            Value::Array(entries) => entries,
+            malformed => vec![malformed],
+        }))
+    }
 }
 
 /// Decodes a worker's registration. Returns `None` if the data is not a valid record.

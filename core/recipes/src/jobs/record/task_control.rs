@@ -136,6 +136,11 @@ impl TaskControl {
         self.limit
     }
 
+    /// Returns the tasks that share the limit of the task `name`, which has this control.
+    pub(crate) fn limited_names(&self, name: &str) -> Vec<String> {
+        if self.names.is_empty() { vec![name.to_owned()] } else { self.names.clone() }
+    }
+
     /// Returns the limit of the task `name`, which has this control, as it is counted.
     pub(crate) fn counted_limit(&self, name: &str) -> Option<CountedLimit> {
         let (first, others) =

@@ -3,7 +3,7 @@
 use std::mem::take;
 
 use bytes::Bytes;
-use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode, NodeExists};
+use pinfold_client::ErrorCode::{BadVersion, NoAuth, NoNode, NodeExists, QuotaExceeded};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, ErrorKind, MultiOp, MultiResult};
 use serde_json::{Value, json};
@@ -80,6 +80,14 @@ where
             }
             Err(error) => error,
         };
+
+        // No submit has reserved room for an inherited job, so waiting for that could stop the
+        // queue for good. A failure first gives up its stack trace.
+        let is_inherited =
+            letter.job.as_ref().is_some_and(|job| job.options.may_inherit_on_failure());
+        if error.is(QuotaExceeded) && is_inherited && letter.trace.is_empty() {
+            return commit(ops).await.inspect(|_| warn_skipped(job, &error));
+        }
 
         // Only a conflict of the `on_failure` job is handled here. One at a path of `ops` is left
         // to the caller, which has to read its znodes again.

@@ -10,6 +10,7 @@ mod admission;
 mod adoption;
 mod checkpoint;
 mod enclosed;
+mod former_keys;
 mod key;
 mod marker;
 mod numbering;
@@ -52,7 +53,9 @@ use crate::base::bulk::{stat_all, window};
 use crate::base::payload::{check_size_limit, max_payload};
 use crate::base::retry::Backoff;
 use crate::base::session::{has_ended, session_ended_error, unique_id};
+use crate::base::znode::none_if_missing;
 use crate::jobs::layout::Layout;
+use crate::jobs::model::job_key::TaskKeys;
 use crate::jobs::model::options::key_policy::KeyPolicy;
 use crate::jobs::read::scan::MAX_RETRY_DELAY;
 use crate::jobs::record::call_receipt::parent_of;
@@ -106,6 +109,8 @@ pub(crate) struct Submission<'a> {
     items: Vec<(JobHead, Bytes)>,
     /// The key policy of each job. If it is empty, all jobs have the default policy.
     policies: Vec<KeyPolicy>,
+    /// The keys of the jobs whose task has former names.
+    renamed: BTreeMap<usize, TaskKeys>,
     jobs: Vec<Option<SubmittedJob>>,
     /// The jobs that still have to be created.
     todo: BTreeSet<usize>,
@@ -188,6 +193,7 @@ impl<'a> Submission<'a> {
             jobs: vec![None; items.len()],
             items,
             policies: Vec::new(),
+            renamed: BTreeMap::new(),
             todo,
             unread_keys,
             takeovers: BTreeMap::new(),
@@ -218,6 +224,11 @@ impl<'a> Submission<'a> {
     /// Sets what happens to each job if its idempotence key exists.
     pub(crate) fn with_key_policies(self, policies: Vec<KeyPolicy>) -> Submission<'a> {
         Submission { policies, ..self }
+    }
+
+    /// Sets the keys that some jobs have under the former names of their task.
+    pub(crate) fn with_former_keys(self, renamed: BTreeMap<usize, TaskKeys>) -> Submission<'a> {
+        Submission { renamed, ..self }
     }
 
     /// Writes receipts with the jobs, whose keys must be distinct. The submission then fails if a
@@ -350,16 +361,31 @@ impl<'a> Submission<'a> {
         self.send_all(&creator, marker, Submission::next_replacement, ()).await
     }
 
-    /// Returns the jobs in `unread_keys` whose key exists.
+    /// Returns the jobs in `unread_keys` whose key exists, under any name of their task.
     async fn find_used_keys(&self) -> Result<Vec<usize>, Error> {
         if self.unread_keys.is_empty() {
             return Ok(Vec::new());
         }
-        let path = |index: &usize| self.layout.key(&self.items[*index].0.options.key);
-        let paths = self.unread_keys.iter().map(path).collect();
+        let mut indices = Vec::new();
+        let mut paths = Vec::new();
+        for index in &self.unread_keys {
+            let former = self.renamed.get(index).into_iter().flat_map(TaskKeys::former);
+            for key in former.chain([self.items[*index].0.options.key.as_str()]) {
+                indices.push(*index);
+                paths.push(self.layout.key(key));
+            }
+        }
+
+        // No write would fail if a server that lags had missed a former key.
+        let synced = (!self.renamed.is_empty()).then(|| self.client.sync(self.layout.root()));
         let stats = Box::pin(stat_all(&self.client, paths)).await?;
-        let found = self.unread_keys.iter().zip(stats);
-        Ok(found.filter_map(|(index, stat)| stat.map(|_| *index)).collect())
+        if let Some(synced) = synced {
+            none_if_missing(synced.await)?;
+        }
+        let found = indices.into_iter().zip(stats);
+        let mut used: Vec<_> = found.filter_map(|(index, stat)| stat.map(|_| index)).collect();
+        used.dedup();
+        Ok(used)
     }
 
     /// Finds out how many of the pending jobs may be sent, and returns the marker for them. Fails
@@ -425,10 +451,15 @@ impl<'a> Submission<'a> {
         let items = &self.items;
         let policies = &self.policies;
         let holders = &self.first_holders;
-        let resolve = |index: usize| {
+        let renamed = &self.renamed;
+        let resolve = |index: usize| async move {
             let (head, payload) = &items[index];
             let policy = policies.get(index).copied().unwrap_or_default();
-            Duplicate { client, layout, head, payload, policy }.resolve(&holders[&index])
+            let duplicate = Duplicate { client, layout, head, payload, policy };
+            match renamed.get(&index) {
+                Some(keys) => Box::pin(duplicate.resolve_renamed(keys, &holders[&index])).await,
+                None => Ok((duplicate.resolve(&holders[&index]).await?, head.options.key.clone())),
+            }
         };
         let requests = window(client, MAX_KEYS_PER_STEP * REQUESTS_PER_KEY);
         let mut resolutions =
@@ -445,8 +476,9 @@ impl<'a> Submission<'a> {
 
         // The resolutions are in the order of `duplicates`. Those before an error are kept, and the
         // other jobs stay in the list for the next step.
-        for resolution in resolved {
+        for (resolution, key) in resolved {
             if let Some(index) = self.duplicates.pop_front() {
+                self.items[index].0.options.key = key;
                 self.apply_resolution(index, resolution);
             }
         }

@@ -26,6 +26,7 @@ use crate::jobs::model::offers::{OFFER_TIMEOUT, delivery_timeout};
 use crate::jobs::record::{JobId, MAX_PROGRESS};
 use crate::jobs::settle::settlement::HeldJob;
 use crate::jobs::worker::assignment::{Assignment, FailedAttempt, JobRef, WorkerEvent};
+use crate::jobs::worker::definitions::WorkerDefinitions;
 use crate::jobs::worker::details::AttemptDetails;
 use crate::jobs::worker::held_jobs::HeldJobs;
 use crate::jobs::worker::settler::Settlements;
@@ -41,6 +42,7 @@ const RETURN_TIMEOUT: Duration = Duration::from_secs(8);
 pub struct HostHandle {
     pub(super) layout: Layout,
     pub(super) id: String,
+    pub(super) definitions: Arc<WorkerDefinitions>,
     pub(super) events: Arc<EventQueue<WorkerEvent>>,
     pub(super) held_jobs: Arc<HeldJobs>,
     pub(super) settlements: Settlements,

@@ -19,6 +19,7 @@ use crate::jobs::record::WorkerHead;
 use crate::jobs::settle::job_log;
 use crate::jobs::settle::settlement::Failure;
 use crate::jobs::worker::assignment::{JobRef, WorkerEvent, WorkerOptions};
+use crate::jobs::worker::definitions::WorkerDefinitions;
 use crate::jobs::worker::details::AttemptDetails;
 use crate::jobs::worker::held_jobs::HeldJobs;
 use crate::jobs::worker::host::HostHandle;
@@ -72,22 +73,28 @@ impl Worker {
         root: &str,
         options: WorkerOptions,
     ) -> Result<Worker, Error> {
-        Worker::register(client, root, options, false).await
+        Worker::register(client, root, options, None).await
     }
 
-    /// Starts a worker like [`Worker::start`]. If it `is_for_app`, it
+    /// Starts a worker like [`Worker::start`]. The worker of an App has `definitions`, and
     /// [outlasts outages](HostHandle::outlast_outages), which even its first registration shows.
     pub(crate) async fn register(
         client: &Client,
         root: &str,
         options: WorkerOptions,
-        is_for_app: bool,
+        definitions: Option<WorkerDefinitions>,
     ) -> Result<Worker, Error> {
+        let is_for_app = definitions.is_some();
+        let definitions = Arc::new(definitions.unwrap_or_default());
         let options = WorkerOptions { id: resolve_id(client, &options.id)?, ..options };
         let layout = Layout::new(root);
         let id = options.id.clone();
         let client = &client.living();
-        let head = WorkerHead { handles_marks: is_for_app, ..options.head(options.capacity) };
+        let head = WorkerHead {
+            handles_marks: is_for_app,
+            definitions: definitions.published.clone(),
+            ..options.head(options.capacity)
+        };
         let registered = register(client, &layout, &id, &head).await?;
 
         let events = Arc::new(EventQueue::new());
@@ -110,6 +117,7 @@ impl Worker {
         let worker_loop = WorkerLoop {
             layout: layout.clone(),
             options,
+            definitions: Arc::clone(&definitions),
             events: Arc::clone(&events),
             held_jobs: Arc::clone(&held_jobs),
             settlements: settlements.clone(),
@@ -122,7 +130,15 @@ impl Worker {
             has_own_master: is_for_app,
         };
 
-        let host = Arc::new(HostHandle { layout, id, events, held_jobs, settlements, current });
+        let host = Arc::new(HostHandle {
+            layout,
+            id,
+            definitions,
+            events,
+            held_jobs,
+            settlements,
+            current,
+        });
         if is_for_app {
             host.outlast_outages();
         }

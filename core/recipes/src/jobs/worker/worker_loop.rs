@@ -38,6 +38,7 @@ use crate::jobs::model::return_reason::ReturnReason;
 use crate::jobs::record::{Cause, JobHead, JobId, WorkerHead};
 use crate::jobs::settle::settlement::{HeldJob, Settlement};
 use crate::jobs::worker::assignment::{WorkerEvent, WorkerOptions};
+use crate::jobs::worker::definitions::WorkerDefinitions;
 use crate::jobs::worker::held_jobs::HeldJobs;
 use crate::jobs::worker::pause_marker;
 use crate::jobs::worker::settler::Settlements;
@@ -87,6 +88,7 @@ async fn try_register(
 pub(crate) struct WorkerLoop {
     pub(crate) layout: Layout,
     pub(crate) options: WorkerOptions,
+    pub(crate) definitions: Arc<WorkerDefinitions>,
     pub(crate) events: Arc<EventQueue<WorkerEvent>>,
     pub(crate) held_jobs: Arc<HeldJobs>,
     pub(super) settlements: Settlements,

@@ -38,7 +38,8 @@ async fn wait_for_schedules(client: &Client, root: &str, expected: &[&str]) {
 async fn remaining_version_decides_after_a_rollback_and_after_a_deployment() {
     let fixture = Fixture::start();
     let (root, client) = (fixture.root("app"), fixture.client().await);
-    let version = |name| AppHost::new(&root).tasks(["report"]).schedules([hourly(name, "report")]);
+    let schedule = |name: &'static str| hourly(name, "report").payload(name);
+    let version = |name| AppHost::new(&root).tasks(["report"]).schedules([schedule(name)]);
     let old = start(&fixture, &version("daily")).await;
 
     let canary = start(&fixture, &version("weekly")).await;

@@ -33,8 +33,9 @@ class Relay:
     def __init__(self, client: Client, outbox: Outbox, ids: Sequence[str] = ()) -> None:
         """With ``ids``, the relay moves those rows and ends. Otherwise it runs until closed."""
         self._client = client
-        max_receipts = outbox._app._retention.limits["max_receipts"]
-        op = Op.recipe("task_queue_relay", outbox._app.root, outbox._name, max_receipts, ids)
+        app = outbox._app
+        max_receipts = app._retention.limits["max_receipts"]
+        op = Op.recipe("task_queue_relay", app.root, outbox._name, max_receipts, app._aliases, ids)
         self._handle = client._submit(op)
 
     def run(self, link: Link | TimedLink, timeout: float | None = None) -> None:

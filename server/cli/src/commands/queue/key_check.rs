@@ -3,8 +3,6 @@
 //! An App stores a key as `TASK:KEY`, and the command stores it as given. Adding the prefix here
 //! would repeat the jobs that scripts have already submitted.
 
-use std::slice;
-
 use futures::future::join_all;
 use futures::stream::{self, StreamExt};
 use pinfold_recipes::internal::job_key;
@@ -36,8 +34,9 @@ impl<'a> KeyCheck<'a> {
     /// task also has a job under the key as it is given, which a submit finds instead.
     pub(super) async fn reject_key_of_app(&self, key: &str) -> Result<(), Failure> {
         let find_under = async |name: &String| {
-            let job = self.queue.find_job(slice::from_ref(name), key).await.ok()??;
-            Some((job, job_key(name, key)))
+            let stored = job_key(name, key);
+            let (job, task) = self.queue.holder_of(&stored).await.ok()??;
+            self.names.contains(&task).then_some((job, stored))
         };
         let found = join_all(self.names.iter().map(&find_under)).await;
         let Some((job, stored)) = found.into_iter().flatten().next() else { return Ok(()) };

@@ -33,13 +33,15 @@ pub(crate) struct LimitArgs {
 }
 
 impl LimitArgs {
-    pub(crate) fn limit(&self) -> KeyLimit {
-        KeyLimit {
+    /// Returns the limit, unless none of its flags is given.
+    pub(crate) fn limit(&self) -> Option<KeyLimit> {
+        let limit = KeyLimit {
             key: self.limit_key.clone().unwrap_or_default(),
             max_running: self.max_running.unwrap_or(0),
             max_starts: self.max_starts.unwrap_or(0),
             period_ms: self.period.unwrap_or_default().as_millis().try_into().unwrap_or(u64::MAX),
-        }
+        };
+        (limit != KeyLimit::default()).then_some(limit)
     }
 }
 

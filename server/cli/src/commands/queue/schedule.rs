@@ -200,8 +200,11 @@ impl Add {
         };
         let overlap = if self.skip_overlap { Overlap::Skip } else { Overlap::Allow };
         let mut options =
-            TaskOptions::new().priority(self.priority).needs(&self.needs).limit(self.limit.limit());
-        options = options.metadata(self.metadata.entries());
+            TaskOptions::new().priority(self.priority).metadata(self.metadata.entries());
+        if !self.needs.is_empty() {
+            options = options.needs(&self.needs);
+        }
+        options = self.limit.limit().into_iter().fold(options, TaskOptions::limit);
         options = self.max_attempts.into_iter().fold(options, TaskOptions::max_attempts);
         options = self.name.iter().fold(options, TaskOptions::name);
         definition.payload(self.payload.clone()).options(options).missed(missed).overlap(overlap)

@@ -45,6 +45,7 @@ pub(super) static OPERATIONS: &[Operation] = &[
             arg("keep_failed_ms", Kind::I64, "How long failed jobs are kept, or 0 for no limit."),
             arg("max_results", Kind::U32, "The maximum number of results, or 0 for no limit."),
             arg("aliases", Kind::Properties, "The current name for each former name of a task."),
+            arg("definitions", Kind::Text, "The definitions of the tasks, as JSON."),
         ],
         result: "recipe",
         errors: &["INVALID_ARGUMENT"],

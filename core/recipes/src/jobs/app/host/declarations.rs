@@ -31,6 +31,7 @@ use crate::jobs::declared::fence::{Fence, is_fenced};
 use crate::jobs::declared::shared_record::update_shared;
 use crate::jobs::declared::task_periods::{DeclaredPeriods, TaskPeriods};
 use crate::jobs::layout::Layout;
+use crate::jobs::queue::TaskQueue;
 use crate::jobs::queue::schedules::Schedules;
 use crate::jobs::queue::schedules::declared::OtherVersions;
 use crate::jobs::worker::worker::Worker;
@@ -243,7 +244,7 @@ impl Declarations {
     ) -> Result<(), Error> {
         let stores = try_join3(
             self.store_schedules(others, watch),
-            self.store_aliases(),
+            self.store_aliases(others),
             self.store_periods(others, watch),
         );
         Box::pin(stores).await.map(drop)
@@ -284,19 +285,21 @@ impl Declarations {
     }
 
     /// Stores the aliases of the App's tasks. If there is no room, continues in the background.
-    async fn store_aliases(&self) -> Result<(), Error> {
-        const ACTION: &str = "store the tasks' aliases for the command line";
+    async fn store_aliases(&self, others: &[StoredVersion]) -> Result<(), Error> {
+        const ACTION: &str = "store the tasks' aliases, and copy their pauses and limits";
         if self.app.schedules.is_none() {
             return Ok(());
         }
         let (client, layout, fence) = (self.client.clone(), self.layout.clone(), self.fence());
-        match store_aliases(&client, &layout, &fence, &self.app).await {
+        let running = others.iter().filter(|other| other.has_workers);
+        let running = running.flat_map(|other| other.manifest.renamed.clone()).collect();
+        match store_aliases(&client, &layout, &fence, &self.app, &running).await {
             Err(error) if error.is(QuotaExceeded) => {}
             stored => return tolerate(stored, ACTION).map(drop),
         }
         let app = self.app.clone();
         tokio::spawn(async move {
-            let store = || store_aliases(&client, &layout, &fence, &app);
+            let store = || store_aliases(&client, &layout, &fence, &app, &running);
             drop(tolerate(retry_until_room(ACTION, store).await, ACTION));
         });
         Ok(())
@@ -332,13 +335,26 @@ impl Declarations {
     }
 }
 
+/// `running` has the aliases that the running workers of other versions declare.
 async fn store_aliases(
     client: &Client,
     layout: &Layout,
     fence: &Fence,
     app: &AppHost,
+    running: &BTreeSet<(String, String)>,
 ) -> Result<(), Error> {
-    let declare = || declare_aliases(client, layout, fence, &app.tasks, &app.aliases);
+    // The copy comes first, so that a crash repeats it. Once the alias is stored, a restart does
+    // not pause a task that has been resumed.
+    if !app.aliases.is_empty() {
+        let queue = TaskQueue::new(client.clone(), layout.root());
+        let stored = queue.aliases().await?;
+        for (former, current) in &app.aliases {
+            if stored.current_name(former) != stored.current_name(current) {
+                queue.copy_control(former, current).await?;
+            }
+        }
+    }
+    let declare = || declare_aliases(client, layout, fence, &app.tasks, &app.aliases, running);
     retry_on_disconnect(client, declare).await
 }
 

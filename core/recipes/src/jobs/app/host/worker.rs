@@ -15,6 +15,7 @@ use crate::jobs::app::host::provider::Provider;
 use crate::jobs::master::master::{Master, MasterOptions};
 use crate::jobs::settle::interruption::WORKER_STOPS;
 use crate::jobs::worker::assignment::WorkerOptions;
+use crate::jobs::worker::definitions::WorkerDefinitions;
 use crate::jobs::worker::worker::{Worker, drain_for};
 
 const DEFAULT_CAPACITY: u32 = 8;
@@ -101,12 +102,20 @@ impl<'a> AppWorkerBuilder<'a> {
 
     async fn register(self, client: &Client) -> Result<AppWorker, Error> {
         let AppWorkerBuilder { app, id, capacity, only, stragglers } = self;
-        let names = only.as_ref().unwrap_or(&app.tasks).iter().map(String::as_str);
-        let mut options = WorkerOptions::new(id, capacity).with_functions(names);
+        let names = only.as_ref().unwrap_or(&app.tasks);
+        let mut options =
+            WorkerOptions::new(id, capacity).with_functions(names.iter().map(String::as_str));
         options.abilities.extend_from_slice(&app.abilities);
-        // No handler runs before the caller has the worker, so these two can share round trips.
-        let registered = Worker::register(client, &app.root, options, true);
-        let (declarations, worker) = try_join(Declarations::store(app, client), registered).await?;
+        let definitions = WorkerDefinitions::new(&app.definitions, names, app.keep_results);
+        let registered = Worker::register(client, &app.root, options, Some(definitions));
+        let declared = Declarations::store(app, client);
+        let (declarations, worker) = if app.aliases.is_empty() {
+            // No handler runs before the caller has the worker, so these two can share round trips.
+            try_join(declared, registered).await?
+        } else {
+            // The master must not assign the jobs of a new name before it has its pause and limit.
+            (declared.await?, registered.await?)
+        };
         let worker = Arc::new(worker);
         if stragglers == Stragglers::Killed {
             worker.host().isolate_suspects();

@@ -58,6 +58,8 @@ impl Template {
             let mut options = self.with_keys(options, &call.keys)?.with_job_key(&self.0.name);
             if !call.id.is_empty() {
                 options = options.key(&call.id);
+            } else if options.key.is_some() {
+                options.aliases.clone_from(&self.0.aliases);
             }
             if !call.inputs.is_empty() {
                 options = with_inputs(options, &call.inputs)?;
@@ -203,7 +205,7 @@ mod tests {
     /// Returns the start of the digests of each call's receipt, for Python and for Node.
     fn digests(calls: &[TaskCall]) -> Vec<String> {
         let app = Templates::new(&Dialect::PYTHON, "{}", None).unwrap();
-        let template = app.template(vec!["add".to_owned()], "{}", None).unwrap();
+        let template = app.template(vec!["add".to_owned()], false, "{}", None).unwrap();
         let receipts = SubmitOnce::new(JobId::from_sequence(0)).take(&template, calls).unwrap();
         let names = receipts.iter().flat_map(|receipt| receipt.split(' '));
         names.map(|name| name["t-0000000000/".len()..][..8].to_owned()).collect()

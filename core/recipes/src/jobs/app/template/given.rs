@@ -11,6 +11,7 @@ use super::dialect::Dialect;
 use crate::base::session::invalid_argument;
 use crate::jobs::model::options::TaskOptions;
 use crate::jobs::record::UNLIMITED_ATTEMPTS;
+use crate::jobs::record::option_set::OptionSet;
 
 /// The retention that stands for "forever". Every language represents it exactly.
 const FOREVER_MS: u64 = (1 << 53) - 1;
@@ -40,6 +41,21 @@ impl Given {
             rest.0.remove(name);
         }
         rest
+    }
+
+    pub(super) fn only(&self, options: OptionSet) -> Given {
+        let entry = |name: &str| Some((name.to_owned(), self.get(name)?.clone()));
+        Given(options.names().filter_map(entry).collect())
+    }
+
+    /// Returns the inheritable options that are mentioned.
+    pub(super) fn inheritable(&self) -> OptionSet {
+        OptionSet::among(self.0.keys())
+    }
+
+    /// Returns the inheritable options that are functions.
+    pub(super) fn inheritable_functions(&self) -> OptionSet {
+        OptionSet::among(self.0.keys().filter(|name| self.is_function(name)))
     }
 
     pub(super) fn get(&self, name: &str) -> Option<&Value> {

@@ -35,6 +35,8 @@ pub(crate) struct LaneKey {
     pub(crate) needs_own_process: bool,
     /// Whether the jobs have fairness keys.
     pub(crate) is_fair: bool,
+    /// Whether the jobs take the limit of their task's definition.
+    pub(crate) inherits_limit: bool,
 }
 
 impl LaneKey {
@@ -46,6 +48,7 @@ impl LaneKey {
             kind: JobKind::of(head),
             needs_own_process: head.needs_own_process(),
             is_fair: !head.options.fairness_key.is_empty(),
+            inherits_limit: head.options.may_inherit_limit(),
         }
     }
 

@@ -231,14 +231,15 @@ impl Backlog {
     /// Counts the assignment of a job to `group` for the queues that it passes within its limit
     /// key, and that would otherwise starve: those that wait for a narrower limit, and those that
     /// lose the last place although another group had room for them. The latter are in `eligible`
-    /// lanes.
+    /// lanes. `limit` is the one that the job has or inherits.
     pub(super) fn count_within_limit(
         &mut self,
         metadata: &Metadata,
+        limit: &KeyLimit,
         group: usize,
         eligible: &[LaneIndex],
     ) {
-        for queue in self.limit_keys.sharing(metadata) {
+        for queue in self.limit_keys.queues.get(&limit.key).into_iter().flatten() {
             let lane = &self.lanes[queue.lane];
             let is_passed = match lane.queue(queue.id).room {
                 0 => lane.id.needs == metadata.profile.lane.needs,

@@ -26,6 +26,8 @@ pub(crate) struct Ready {
     pub(crate) head: Box<JobHead>,
     /// The job's limit, if the owner of the backlog enforces it. Only a master does.
     pub(crate) limit: Option<Arc<KeyLimit>>,
+    /// Whether an assignment has changed `head` according to a definition of the job's task.
+    pub(crate) has_inherited: bool,
     pub(crate) payload: Bytes,
     /// The number of bytes of the payload that have not been read. Such a record is never cached.
     pub(crate) omitted: usize,
@@ -103,6 +105,7 @@ pub(crate) fn decode_ready(
         generation,
         head,
         limit: None,
+        has_inherited: false,
         payload,
         omitted: (stat.data_length.unsigned_abs() as usize).saturating_sub(data.len()),
         version,

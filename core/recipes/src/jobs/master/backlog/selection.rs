@@ -29,6 +29,7 @@ use super::queue::Rank;
 use super::ring::PairId;
 use super::{Backlog, LaneId, Ready};
 use crate::jobs::record::compact::{CompactId, Moment};
+use crate::jobs::record::key_limit::KeyLimit;
 
 type Groups = SmallVec<[usize; 4]>;
 
@@ -170,7 +171,8 @@ impl Selection {
                 return true;
             }
 
-            // The lane has lost the last place of its task's limit to another group.
+            // The lane has lost the last place of its task's limit, or of an inherited one, to
+            // another group.
             if self.last_group.is_some_and(|group| !lane.runs_on(group)) {
                 lane.count_assignment(false);
             }
@@ -371,12 +373,14 @@ impl Selection {
     }
 
     /// Takes the latest candidate, whose record must be cached, for a worker of `group`. The
-    /// backlog keeps tracking the job until [`Backlog::remove`] is called.
+    /// backlog keeps tracking the job until [`Backlog::remove`] is called. `inherited` is the limit
+    /// that the job takes from its task's definition.
     pub(crate) fn take(
         &mut self,
         backlog: &mut Backlog,
         candidate: &Candidate,
         group: usize,
+        inherited: Option<&KeyLimit>,
     ) -> Option<Ready> {
         // A younger job that passes on its turn or promotion has used it. Otherwise, its limit key
         // would come first each time that it has room.
@@ -389,7 +393,9 @@ impl Selection {
 
         self.last_group = Some(group);
         self.count_assignment(backlog, group, candidate.is_promotion());
-        backlog.count_within_limit(&metadata, group, &self.lanes);
+        if let Some(limit) = metadata.profile.limit.as_deref().or(inherited) {
+            backlog.count_within_limit(&metadata, limit, group, &self.lanes);
+        }
         if let Precedence::PromotionOf(younger) = candidate.precedence {
             backlog.restart_count(younger);
         }

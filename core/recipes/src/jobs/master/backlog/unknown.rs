@@ -78,6 +78,7 @@ mod tests {
                 kind: JobKind::New,
                 needs_own_process: false,
                 is_fair: false,
+                inherits_limit: false,
             }));
         }
         let start = Instant::now();

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use super::unsent::Unsent;
 use super::{LeaderLoop, QueueWatch, TermEnd};
 use crate::base::bulk::window;
+use crate::base::payload::max_payload;
 use crate::jobs::master::assignment_request::Answer;
 use crate::jobs::master::backlog::hidden::HiddenReply;
 use crate::jobs::master::ordered_writes::OrderedWrites;
@@ -189,6 +190,7 @@ impl LeaderLoop<'_> {
     ) -> Result<bool, TermEnd> {
         scheduler.set_now(Instant::now());
         scheduler.is_muted = self.is_muted.load(Ordering::Relaxed);
+        scheduler.max_payload = max_payload(self.client);
 
         // Every event that the server sent before one of the replies is queued by now, and must be
         // applied before that reply. `HiddenJobs` would count a queued event as missed.

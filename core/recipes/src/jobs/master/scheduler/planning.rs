@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::inheritance::DefinedLimits;
 use super::{Action, READY_BYTES, Scheduler};
 use crate::jobs::master::assignment_request::Choice;
 use crate::jobs::master::backlog::{Candidate, LaneId, ReadProgress, Selection};
@@ -42,6 +43,7 @@ impl Scheduler {
     pub(crate) fn plan(&mut self, strategy: Option<&dyn Strategy>, out: &mut Vec<Action>) {
         if std::mem::take(&mut self.has_service_changed) {
             self.backlog.serve(&self.workers.regroup(), &self.tasks.held());
+            self.defined_limits = DefinedLimits::new(&self.workers);
             if self.tasks.begin_read() {
                 out.push(Action::ReadControls);
             }
@@ -127,7 +129,7 @@ impl Scheduler {
             && let Some(candidate) = selection.next(&self.backlog)
         {
             if !fetching.is_empty()
-                && self.backlog.limit_key(&candidate).is_some_and(|key| fetching.contains(key))
+                && self.limit_key(&candidate).is_some_and(|key| fetching.contains(key))
             {
                 selection.skip_lane(&candidate);
                 continue;
@@ -174,7 +176,7 @@ impl Scheduler {
                     // The read ends soon, so the job keeps its place in its lane and its limit.
                     // A promoted job holds back no other lane, because it is ahead of its place.
                     if !candidate.is_promotion()
-                        && let Some(key) = self.backlog.limit_key(&candidate)
+                        && let Some(key) = self.limit_key(&candidate)
                     {
                         fetching.insert(key.to_owned());
                     }
@@ -190,9 +192,18 @@ impl Scheduler {
 
     /// Ranks the jobs whose tasks have not reached their limits.
     fn rank(&mut self, selection: &mut Selection) {
-        let has_room = |lane: &LaneId| self.tasks.has_room(lane.needs.task(), &self.limiter);
+        let has_room = |lane: &LaneId| {
+            self.tasks.has_room(lane.needs.task(), &self.limiter)
+                && self.defined_limits.has_room(lane, &self.limiter)
+        };
         self.workers.retain_reservations(has_room);
         selection.rank(&mut self.backlog, has_room, self.now);
+    }
+
+    /// Returns the key of the limit that a candidate has or inherits.
+    fn limit_key(&self, candidate: &Candidate) -> Option<&str> {
+        let inherited = || Some(self.defined_limits.of(&candidate.lane)?.key.as_str());
+        self.backlog.limit_key(candidate).or_else(inherited)
     }
 
     fn find_worker(
@@ -247,9 +258,12 @@ impl Scheduler {
         let lane = &candidate.lane;
         self.workers.reservations.remove(lane);
         let Some(state) = self.workers.states.get_mut(worker) else { return };
-        let Some(mut ready) = selection.take(&mut self.backlog, candidate, state.group) else {
-            return;
-        };
+        let inherited = self.defined_limits.of(lane);
+        let taken =
+            selection.take(&mut self.backlog, candidate, state.group, inherited.map(AsRef::as_ref));
+        let Some(mut ready) = taken else { return };
+
+        ready.inherit(inherited, state, self.max_payload);
 
         // An ordinary assignment runs at once, and an offer only after its start is recorded.
         let task_limit = self.tasks.limit(lane.needs.task());

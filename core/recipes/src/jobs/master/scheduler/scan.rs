@@ -10,7 +10,7 @@ use crate::jobs::master::backlog::Backlog;
 use crate::jobs::master::controls::TaskControls;
 use crate::jobs::master::event::MasterEvent;
 use crate::jobs::master::graph::Graph;
-use crate::jobs::master::workers::{AssignmentTerms, WorkerState};
+use crate::jobs::master::workers::AssignmentTerms;
 use crate::jobs::read::controls::Controls;
 use crate::jobs::record::window::WindowRecord;
 use crate::jobs::record::{JobId, WorkerHead};
@@ -103,6 +103,7 @@ impl Scheduler {
             backlog: scan.backlog,
             tasks: TaskControls::new(scan.controls),
             is_paused: scan.is_paused,
+            max_payload: before.max_payload,
             lingering: before.lingering.resume(now),
             ..Scheduler::new(now)
         };
@@ -172,8 +173,11 @@ impl Scheduler {
             self.set_lingering_jobs(worker, head.as_ref().map_or(&[], |head| &head.lingering_jobs));
             let known = before.workers.states.get(worker);
             let throttle = known.map(|state| state.throttle).unwrap_or_default();
-            let state = WorkerState { head: head.clone(), throttle, ..WorkerState::default() };
-            self.workers.states.insert(worker.clone(), state);
+            let state = self.workers.states.entry(worker.clone()).or_default();
+            state.throttle = throttle;
+            if let Some(head) = head {
+                state.set_head(worker, head.clone());
+            }
             if known.is_none() {
                 out.push(Action::Emit(MasterEvent::WorkerJoined { worker: worker.clone() }));
             }

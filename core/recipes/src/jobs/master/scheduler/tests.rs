@@ -30,6 +30,7 @@ fn ready(n: u32, generation: u64) -> Ready {
         generation,
         head: Box::new(JobHead { attempt: 1, ..JobHead::default() }),
         limit: None,
+        has_inherited: false,
         payload: Bytes::from_static(b"p"),
         omitted: 0,
         version: 0,
@@ -59,7 +60,7 @@ fn take_next(backlog: &mut Backlog, now: Instant) -> Option<Ready> {
     selection.rank(backlog, |_| true, now);
     let candidate = selection.next(backlog)?;
     backlog.record(&candidate, now)?;
-    selection.take(backlog, &candidate, 0)
+    selection.take(backlog, &candidate, 0, None)
 }
 
 /// Returns a start record, and the czxids of `jobs`. Job `n` was assigned at zxid `n`.

@@ -7,15 +7,25 @@ use super::TaskOptions;
 use super::key_policy::KeyPolicy;
 use crate::base::payload::MAX_PAYLOAD;
 use crate::base::session::invalid_argument;
+use crate::jobs::record::option_set::OptionSet;
 use crate::jobs::record::{JobHead, StoredOptions};
 
 /// The maximum size of the stored options, in bytes of JSON.
 const MAX_STORED_BYTES: usize = 4_096;
 
 impl TaskOptions {
+    /// Returns the options of the `on_failure` job if none are set. It inherits if this job does.
+    pub(crate) fn implied_failure_options(&self) -> TaskOptions {
+        TaskOptions::new().with_own(self.own.map(|_| OptionSet::EMPTY))
+    }
+
     /// Validates the options of the `on_failure` job, and returns those that are not defaults.
     pub(super) fn stored_failure_options(&self) -> Result<Map<String, Value>, Error> {
-        let Some(options) = &self.on_failure_options else { return Ok(Map::new()) };
+        if self.on_failure_options.is_none() && self.on_failure.is_empty() {
+            return Ok(Map::new());
+        }
+        let options = self.on_failure_options.as_deref().cloned();
+        let options = options.unwrap_or_else(|| self.implied_failure_options());
         let invalid = |problem: &str| {
             let name = &self.on_failure;
             invalid_argument(format!("invalid options of on_failure task {name:?}: {problem}"))
@@ -24,7 +34,7 @@ impl TaskOptions {
             return Err(invalid("it cannot set after or inputs"));
         }
 
-        let options = TaskOptions { max_waiting: 0, ..(**options).clone() }.name(&self.on_failure);
+        let options = TaskOptions { max_waiting: 0, ..options }.name(&self.on_failure);
         options.validate().map_err(|error| invalid(error.message()))?;
 
         let mut stored = options.changed();
@@ -52,7 +62,7 @@ impl StoredOptions {
         if stored.is_empty() {
             return None;
         }
-        serde_json::from_value(stored.into()).ok()
+        serde_json::from_value(stored.into()).ok().filter(|options| *options != TaskOptions::new())
     }
 
     /// Returns the header and the key policy of the `on_failure` job, submitted at `now_ms`.

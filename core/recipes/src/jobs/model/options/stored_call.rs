@@ -24,7 +24,12 @@ struct StoredCall {
 }
 
 thread_local! {
-    static DEFAULTS: Value = json!(TaskOptions::new());
+    /// The values that absent options have. `own` is listed so that it counts as known.
+    static DEFAULTS: Value = {
+        let mut defaults = json!(TaskOptions::new());
+        defaults["own"] = Value::Null;
+        defaults
+    };
 }
 
 impl TaskOptions {
@@ -55,8 +60,7 @@ impl TaskOptions {
             serde_json::from_str(column).map_err(invalid)?;
         if let Some(name) = DEFAULTS.with(|all| options.keys().find(|name| all.get(name).is_none()))
         {
-            let message = format!("unknown option {name:?}; a later release may have written it");
-            return Err(invalid_argument(message));
+            return Err(invalid_argument(describe_unknown_option(name)));
         }
         let parse = |all: Placeholders| -> Result<Vec<(String, JobId)>, Error> {
             all.into_iter().map(|(at, job)| Ok((at, input_id(&job)?.expand()))).collect()
@@ -66,11 +70,22 @@ impl TaskOptions {
     }
 }
 
+/// Returns the error with which a relay keeps a row that has the unknown option `name`.
+pub(crate) fn describe_unknown_option(name: &str) -> String {
+    format!("unknown option {name:?}; a later release may have written it")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::base::stored_form::read;
     use crate::jobs::model::options::key_policy::KeyUntil;
+    use crate::jobs::record::option_set::OptionSet;
+
+    /// Returns the default options of a task that the submitter defines.
+    fn defined() -> TaskOptions {
+        TaskOptions::new().with_own(None)
+    }
 
     #[track_caller]
     fn assert_column(options: &TaskOptions, json: &str) {
@@ -112,6 +127,8 @@ mod tests {
             fairness_key: "customer".into(),
             on_failure_options: None,
             submit_once: true,
+            own: Some(OptionSet::EMPTY),
+            aliases: Vec::new(),
             receipt: String::new(),
         };
         let json = r#"{
@@ -122,14 +139,14 @@ mod tests {
             "max_running":11,"max_starts":12,"period_ms":13,"metadata":{"tenant":"north"},
             "after":["t-0000000001"],"inputs":{"/0":"t-0000000002"},
             "outcomes":{"/1":"t-0000000003"},"on_failure":"alert","share_last_attempt":true,
-            "fairness_key":"customer","submit_once":true
+            "fairness_key":"customer","submit_once":true,"own":[]
         }"#;
         assert_column(&options, json);
     }
 
     #[test]
     fn nested_options_keep_their_stored_form() {
-        let nested = TaskOptions::new().name("alert").max_waiting(1);
+        let nested = defined().name("alert").max_waiting(1);
         let json = r#"{"on_failure_options":{
             "name":"alert","key":null,"key_until":"","replace":false,"needs":[],"priority":0,
             "delay_ms":0,"not_before_ms":null,"max_attempts":null,"initial_backoff_ms":1000,
@@ -139,18 +156,18 @@ mod tests {
             "metadata":{},"after":[],"on_failure":"","share_last_attempt":false,"fairness_key":"",
             "on_failure_options":null,"submit_once":false
         }}"#;
-        assert_column(&TaskOptions::new().on_failure_options(nested), json);
+        assert_column(&defined().on_failure_options(nested), json);
     }
 
     #[test]
     fn flags_and_key_lifetimes_keep_their_stored_form() {
         for (options, json) in [
-            (TaskOptions::new().replace(true), r#"{"replace":true}"#),
-            (TaskOptions::new().share_last_attempt(true), r#"{"share_last_attempt":true}"#),
-            (TaskOptions::new().submit_once(true), r#"{"submit_once":true}"#),
-            (TaskOptions::new().key_until(KeyUntil::Started), r#"{"key_until":"started"}"#),
-            (TaskOptions::new().key_until(KeyUntil::Finished), r#"{"key_until":"finished"}"#),
-            (TaskOptions::new().key_until(KeyUntil::Deleted), r#"{"key_until":"deleted"}"#),
+            (defined().replace(true), r#"{"replace":true}"#),
+            (defined().share_last_attempt(true), r#"{"share_last_attempt":true}"#),
+            (defined().submit_once(true), r#"{"submit_once":true}"#),
+            (defined().key_until(KeyUntil::Started), r#"{"key_until":"started"}"#),
+            (defined().key_until(KeyUntil::Finished), r#"{"key_until":"finished"}"#),
+            (defined().key_until(KeyUntil::Deleted), r#"{"key_until":"deleted"}"#),
         ] {
             assert_column(&options, json);
         }

@@ -46,7 +46,7 @@ pub const MAX_SCHEDULED_PAYLOAD: usize = 500_000;
 ///     "cron": "30 2 * * *", "zone": "Europe/Berlin", "every_ms": null,
 ///     "missed": "skip", "skip_overlap": true, "options": {"max_attempts": 5}
 /// }"#)?;
-/// assert_eq!(from_json, nightly);
+/// assert_eq!(from_json.get_timing(), nightly.get_timing());
 /// # Ok::<(), pinfold_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Deserialize)]

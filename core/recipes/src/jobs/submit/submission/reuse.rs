@@ -52,7 +52,7 @@ pub(super) struct Replacement {
 pub(super) type Holder = (JobId, String);
 
 /// A [`KeyDecision`], with what the submission needs to carry it out.
-enum ReusePlan {
+pub(super) enum ReusePlan {
     Keep,
     Replace(Vec<MultiOp>),
     TakeOver {
@@ -63,6 +63,7 @@ enum ReusePlan {
 }
 
 /// A submitted job whose key is in use.
+#[derive(Clone, Copy)]
 pub(super) struct Duplicate<'a> {
     pub(super) client: &'a Client,
     pub(super) layout: &'a Layout,
@@ -115,7 +116,7 @@ impl Duplicate<'_> {
     }
 
     /// Applies the policy to the key's job.
-    async fn decide(&self, job: &JobId) -> Result<ReusePlan, Error> {
+    pub(super) async fn decide(&self, job: &JobId) -> Result<ReusePlan, Error> {
         let &Duplicate { client, layout, policy, .. } = self;
         if self.head.options.has_ambiguous_key()
             && let Some(Some(found)) = none_if_unreadable(locate(client, layout, job).await)?

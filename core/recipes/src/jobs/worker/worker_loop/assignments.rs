@@ -438,6 +438,7 @@ impl<'a> PendingReads<'a> {
         if !held_job.head.options.needs.task_is_in(&worker.options.abilities) {
             return self.decline(held_job);
         }
+        worker.definitions.check(&job, &held_job.head.options);
         self.hold(job, held_job);
     }
 

@@ -103,6 +103,7 @@ impl WorkerLoop {
             handles_marks: self.held_jobs.outlasts_outages.load(Ordering::Relaxed),
             isolates: self.held_jobs.isolates.load(Ordering::Relaxed),
             exclusive_slots: self.held_jobs.exclusive.borrow().clone(),
+            definitions: self.definitions.published.clone(),
             ..head
         }
     }

@@ -9,13 +9,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fastrand::Rng;
+use serde_json::json;
 
 use self::rule::{Job, Limit, Pair, State, Worker};
 use super::limits::running;
 use super::*;
 use crate::jobs::master::backlog::Precedence;
+use crate::jobs::record::PublishedDefinitions;
 use crate::jobs::record::key_limit::KeyLimit;
 use crate::jobs::record::needs::{Needs, task_ability};
+use crate::jobs::record::option_set::OptionSet;
 use crate::jobs::record::task_control::{TaskControl, TaskLimit};
 
 const TASKS: [&str; 3] = ["f", "g", "h"];
@@ -43,6 +46,8 @@ struct History {
     generations: BTreeMap<u32, u64>,
     key_chance: f32,
     limit_chance: f32,
+    /// The chance that a job without a limit is remote, and that a definition has a limit.
+    remote_chance: f32,
     is_paused: bool,
 }
 
@@ -55,6 +60,7 @@ fn describe(job: &Job, limits: &[Arc<KeyLimit>], ready: &mut Ready) {
     options.priority = job.pair.priority;
     options.fairness_key = job.pair.key.map(|key| key.to_string()).unwrap_or_default();
     options.key_limit.clone_from(&ready.limit);
+    options.own = job.inherits_limit.then_some(OptionSet::EMPTY);
     options.timeouts.start_to_close_ms = 0;
 }
 
@@ -88,6 +94,7 @@ impl History {
             generations: BTreeMap::new(),
             key_chance: [0.0, 0.1, 0.5, 1.0][random.usize(..4)],
             limit_chance: [0.0, 0.3, 0.9][random.usize(..3)],
+            remote_chance: [0.0, 0.5][random.usize(..2)],
             is_paused: false,
             random,
         };
@@ -100,7 +107,20 @@ impl History {
     fn add_worker(&mut self) {
         let id = self.state.workers.len().to_string();
         let tasks: Vec<_> = (0..TASKS.len()).filter(|_| self.random.f32() < 0.7).collect();
+        let defined_limits = TASKS.map(|_| {
+            (self.random.f32() < self.remote_chance).then(|| self.random.usize(..self.limits.len()))
+        });
+        let definition = |(task, limit): (&str, Option<usize>)| {
+            let KeyLimit { key, max_running, max_starts, period_ms } = &*self.limits[limit?];
+            let options = json!({
+                "limit_key": key, "max_running": max_running,
+                "max_starts": max_starts, "period_ms": period_ms,
+            });
+            Some(json!({ "tasks": [task], "options": options }))
+        };
+        let definitions = TASKS.into_iter().zip(defined_limits).filter_map(definition).collect();
         let head = WorkerHead {
+            definitions: PublishedDefinitions::new(definitions),
             capacity: self.random.u32(1..=3),
             prefetch: if self.random.f32() < 0.2 { 3 } else { 0 },
             abilities: tasks.iter().map(|task| task_ability(TASKS[*task])).collect(),
@@ -109,7 +129,7 @@ impl History {
         let room = head.capacity + head.prefetch;
         self.notify(QueueNode::Worker(id.clone()), EventKind::Created);
         self.scheduler.on_worker_read(&id, Some(head), &mut Vec::new());
-        self.state.workers.push(Worker { id, tasks, room });
+        self.state.workers.push(Worker { id, tasks, defined_limits: defined_limits.into(), room });
         self.speeds.push([0.1, 0.5, 1.0][self.random.usize(..3)]);
     }
 
@@ -130,6 +150,7 @@ impl History {
             id,
             pair,
             limit,
+            inherits_limit: limit.is_none() && random.f32() < self.remote_chance,
             failed_on: None,
             has_crashed: false,
             due: now,
@@ -293,9 +314,15 @@ impl History {
                 "seed {seed}: {name} got {id} instead of {expected:?} in {state:?}"
             );
 
+            // The job keeps an inherited limit for its later attempts.
+            let limit = state.charged_limit(&expected);
+            let stored = &ready.head.options.key_limit;
+            assert_eq!(stored.as_ref(), limit.map(|at| &self.limits[at]), "seed {seed}: {id}");
+            let inherits_limit = expected.inherits_limit && limit.is_none();
+
             let chosen = chosen.clone();
             self.state.assign(&chosen, &expected, worker, is_promotion);
-            self.assigned.push((expected, worker));
+            self.assigned.push((Job { limit, inherits_limit, ..expected }, worker));
             self.scheduler.on_assign_reply(&name, ready, None, &mut Vec::new());
         }
 

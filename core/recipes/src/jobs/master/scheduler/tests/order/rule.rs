@@ -12,6 +12,8 @@ pub(super) struct Job {
     pub(super) pair: Pair,
     /// The position of the job's limit in [`State::limits`].
     pub(super) limit: Option<usize>,
+    /// Whether the job has no limit yet, and takes that of its task's definition.
+    pub(super) inherits_limit: bool,
     pub(super) failed_on: Option<String>,
     /// Whether the job was running when a worker crashed, so that it needs a process of its own.
     pub(super) has_crashed: bool,
@@ -36,6 +38,8 @@ pub(super) struct Pair {
 pub(super) struct Worker {
     pub(super) id: String,
     pub(super) tasks: Vec<usize>,
+    /// The position in [`State::limits`] of the limit that the worker defines for each task.
+    pub(super) defined_limits: Vec<Option<usize>>,
     /// The number of further jobs that the worker can start or prefetch.
     pub(super) room: u32,
 }
@@ -158,8 +162,9 @@ impl State {
 
         self.workers[worker].room -= 1;
         self.task_room[started.pair.task] -= 1;
+        let charged = before.charged_limit(started);
         for limit in &mut self.limits {
-            if before.limit_key(started) == Some(&limit.key) {
+            if charged.is_some_and(|at| before.limits[at].key == limit.key) {
                 limit.room = limit.room.saturating_sub(1);
             }
         }
@@ -171,7 +176,25 @@ impl State {
     fn is_eligible(&self, job: &Job, worker: &Worker) -> bool {
         worker.tasks.contains(&job.pair.task)
             && self.task_room[job.pair.task] > 0
+            && self.inherited_limit(job).is_none_or(|at| self.limits[at].room > 0)
             && !self.waits_for_limit(job)
+    }
+
+    /// Returns the position of the narrowest limit that a worker defines for a job that inherits.
+    fn inherited_limit(&self, job: &Job) -> Option<usize> {
+        let task = job.pair.task;
+        let able = self.workers.iter().filter(|worker| worker.tasks.contains(&task));
+        let defined = able.filter_map(|worker| worker.defined_limits[task]);
+        let width = |at: &usize| match &self.limits[*at] {
+            Limit { max_running: 0, key, .. } => (u32::MAX, key),
+            Limit { max_running, key, .. } => (*max_running, key),
+        };
+        defined.filter(|_| job.inherits_limit).min_by_key(width)
+    }
+
+    /// Returns the position of the limit against which the job counts once it is assigned.
+    pub(super) fn charged_limit(&self, job: &Job) -> Option<usize> {
+        job.limit.or(self.inherited_limit(job))
     }
 
     pub(super) fn can_start(&self, job: &Job, worker: &Worker) -> bool {
@@ -225,14 +248,19 @@ impl State {
 
     /// Returns `true` if `chosen` passes `job` within their limit key, on whichever worker.
     fn loses_limit_to(&self, job: &Job, chosen: &Job) -> bool {
-        if job.limit.is_none() || self.limit_key(job) != self.limit_key(chosen) {
+        let [Some(limit), Some(taken)] =
+            [job, chosen].map(|job| self.charged_limit(job).map(|at| &self.limits[at]))
+        else {
+            return false;
+        };
+        if limit.key != taken.key {
             return false;
         }
         if self.waits_for_limit(job) {
             return job.pair.task == chosen.pair.task;
         }
         let could_start = |worker: &Worker| worker.room > 0 && self.is_eligible(job, worker);
-        self.room(job) == 1 && self.workers.iter().any(could_start)
+        limit.room == 1 && self.workers.iter().any(could_start)
     }
 
     /// Returns `true` if `job` is a retry that waits for another worker.
