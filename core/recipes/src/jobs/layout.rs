@@ -18,6 +18,7 @@
 //! <root>/outbox/id               persistent: the random ID to which the outbox tables are bound
 //! <root>/outbox/relays/<table>   persistent: the election among the relays of an outbox
 //! <root>/schedules/<name>        persistent: a schedule; the first one creates the parent
+//! <root>/retired/<name>          persistent: the state of a schedule that is no longer declared
 //! <root>/limits/<period>-<key>   persistent: a limit key's recent starts, under a parent that the
 //!                                first one creates
 //! <root>/paused                  persistent: pauses the queue while it exists
@@ -225,6 +226,14 @@ impl Layout {
 
     pub(crate) fn relays(&self, table: &str) -> String {
         append_key(self.path(&[names::OUTBOX, "relays", ""]), table)
+    }
+
+    pub(crate) fn retired(&self) -> String {
+        self.path(&[names::RETIRED])
+    }
+
+    pub(crate) fn retired_schedule(&self, name: &str) -> String {
+        self.path(&[names::RETIRED, name])
     }
 
     pub(crate) fn limits(&self) -> String {

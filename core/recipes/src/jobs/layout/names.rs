@@ -12,6 +12,7 @@ pub(super) const SUBMITTERS: &str = "submitters";
 pub(super) const RECEIPTS: &str = "receipts";
 pub(super) const OUTBOX: &str = "outbox";
 pub(super) const SCHEDULES: &str = "schedules";
+pub(super) const RETIRED: &str = "retired";
 pub(super) const LIMITS: &str = "limits";
 pub(super) const PAUSED: &str = "paused";
 pub(super) const CONTROLS: &str = "functions";
@@ -28,7 +29,7 @@ const STANDBY: &str = "standby";
 pub(crate) const QUEUE_MARKS: [&str; 4] = [ASSIGN, JOBS, MASTER, WORKERS];
 
 /// The other children that can have children of their own.
-pub(crate) const OTHER_PARENTS: [&str; 14] = [
-    DEAD, CONTROLS, KEYS, LIMITS, OUTBOX, PROGRESS, RECEIPTS, RESTING, RESULTS, SCHEDULES, SCOUT,
-    STANDBY, SUBMITTERS, VERSIONS,
+pub(crate) const OTHER_PARENTS: [&str; 15] = [
+    DEAD, CONTROLS, KEYS, LIMITS, OUTBOX, PROGRESS, RECEIPTS, RESTING, RESULTS, RETIRED, SCHEDULES,
+    SCOUT, STANDBY, SUBMITTERS, VERSIONS,
 ];

@@ -1,6 +1,8 @@
 //! The public interface for managing schedules.
 
 pub(crate) mod declared;
+mod renaming;
+mod retired;
 pub(crate) mod undeclared;
 
 use bytes::Bytes;
@@ -195,10 +197,11 @@ impl Schedules {
             let found = retry_on_disconnect(&self.client, || self.read(&path)).await?;
             let (record, version) = found.unzip();
             let Some(record) = modify(record)? else { return Ok(()) };
-            let data = record.data();
             let written = match version {
-                Some(version) => self.write(vec![MultiOp::set(&path, data, version)]).await,
-                None => self.create(&path, data).await,
+                Some(version) => {
+                    self.write(vec![MultiOp::set(&path, record.data(), version)]).await
+                }
+                None => self.create(name, record).await,
             };
             match written {
                 Ok(()) => return Ok(()),
@@ -212,9 +215,15 @@ impl Schedules {
         }
     }
 
-    async fn create(&self, path: &str, data: Bytes) -> Result<(), Error> {
+    async fn create(&self, name: &str, record: ScheduleRecord) -> Result<(), Error> {
+        let (record, consume) = if record.is_declared() {
+            self.continue_retired(name, record).await?
+        } else {
+            (record, None)
+        };
         let creator = self.layout.creator(&self.client).await?;
-        let created = self.write(self.create_ops(&creator, path, data)).await;
+        let creation = self.create_ops(&creator, &self.layout.schedule(name), record.data());
+        let created = self.write(consume.into_iter().chain(creation).collect()).await;
         if created.as_ref().is_err_and(|error| error.is(NoNode)) {
             creator.create_path(&self.client, &self.layout.schedules()).await?;
         }

@@ -263,9 +263,11 @@ impl Declarations {
             if declared.is_empty() {
                 return Ok(());
             }
-            // A version that has just started may have moved a schedule that is now stored twice.
+            // A version that has just started may have renamed a schedule that is now stored twice.
             let latest = self.summarize(&self.others(watch).await?);
-            if latest.later_names.is_subset(&known.later_names) {
+            if latest.later_names.is_subset(&known.later_names)
+                && latest.related_schedules.is_subset(&known.related_schedules)
+            {
                 return Ok(());
             }
             known = latest;
@@ -275,8 +277,11 @@ impl Declarations {
     fn summarize(&self, others: &[StoredVersion]) -> OtherVersions {
         let running = others.iter().filter(|other| other.has_workers);
         let renames = others.iter().flat_map(|other| other.manifest.renamed.clone());
+        let related = others.iter().filter(|other| self.version.is_related_to(other));
         let tasks = &self.app.tasks;
         OtherVersions {
+            related_schedules: related.flat_map(|other| other.manifest.schedules.clone()).collect(),
+            aliases: self.app.aliases.clone(),
             schedules: running.flat_map(|other| other.manifest.schedules.clone()).collect(),
             later_names: renames
                 .filter(|(former, later)| tasks.contains(former) && !tasks.contains(later))

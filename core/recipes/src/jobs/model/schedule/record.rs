@@ -123,6 +123,21 @@ impl ScheduleRecord {
         encode(&self.head, &self.payload)
     }
 
+    /// Returns the name of the task whose jobs the schedule submits.
+    pub(crate) fn task(&self) -> &str {
+        self.head.job.options.needs.task()
+    }
+
+    /// Returns `true` if both schedules submit the same arguments at the same times, with the same
+    /// abilities and metadata.
+    pub(crate) fn has_same_runs(&self, other: &ScheduleRecord) -> bool {
+        let [own, others] = [self, other].map(|record| &record.head.job.options);
+        self.head.timing == other.head.timing
+            && self.payload == other.payload
+            && own.needs.abilities().eq(others.needs.abilities())
+            && own.metadata == others.metadata
+    }
+
     pub(crate) fn overlap(&self) -> Overlap {
         if self.has_flag(SKIP_OVERLAP) { Overlap::Skip } else { Overlap::Allow }
     }

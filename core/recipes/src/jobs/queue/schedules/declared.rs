@@ -7,12 +7,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::stream::{self, StreamExt, TryStreamExt};
+use pinfold_client::Error;
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, QuotaExceeded};
-use pinfold_client::{Error, MultiOp};
 
 use crate::base::retry::{retry_on_disconnect, retry_until_room};
 use crate::base::session::invalid_argument;
-use crate::base::znode::{none_if_missing, none_if_unreadable};
+use crate::base::znode::none_if_unreadable;
 use crate::jobs::model::schedule::definition::ScheduleDefinition;
 use crate::jobs::model::schedule::record::ScheduleRecord;
 use crate::jobs::queue::schedules::{MAX_IN_FLIGHT, Schedules};
@@ -26,6 +26,10 @@ pub(crate) type DeclaredRecords = BTreeMap<String, ScheduleRecord>;
 pub(crate) struct OtherVersions {
     /// The schedules that running workers declare.
     pub(crate) schedules: BTreeSet<String>,
+    /// The schedules of the related versions, whether or not their workers still run.
+    pub(crate) related_schedules: BTreeSet<String>,
+    /// The current name for each former name of the worker's tasks.
+    pub(crate) aliases: BTreeMap<String, String>,
     /// Each of the worker's tasks that another version has renamed, paired with its name there.
     pub(crate) later_names: BTreeSet<(String, String)>,
 }
@@ -37,7 +41,8 @@ impl Schedules {
     /// An unchanged schedule is not written, and a changed one is replaced as by
     /// [`Schedules::add`]. A schedule that was created or replaced by [`Schedules::add`] is never
     /// changed or removed. If it has the name of a declared schedule, a warning is logged. A paused
-    /// schedule is not removed either, so that it stays paused after a rollback.
+    /// schedule is not removed either, so that it stays paused after a rollback. A schedule that is
+    /// declared again within an hour of its removal continues with its due times.
     ///
     /// Many workers can call this method at once. If their declarations differ, as they can during
     /// a deployment, the last call decides.
@@ -84,14 +89,30 @@ impl Schedules {
                 }
             }
         }
+        self.rename_twins(tasks, &wanted, others).await?;
         let stores: Vec<_> =
             wanted.iter().map(|(name, record)| self.store_now_or_later(name, record)).collect();
         stream::iter(stores).buffer_unordered(MAX_IN_FLIGHT).try_collect::<()>().await?;
 
         let mut stale = retry_on_disconnect(&self.client, || self.names()).await?;
-        stale.retain(|name| !wanted.contains_key(name) && !spared.contains(name));
-        let removals: Vec<_> = stale.iter().map(|name| self.remove_stale(name, tasks)).collect();
-        stream::iter(removals).buffer_unordered(MAX_IN_FLIGHT).try_collect().await
+        let may_be_twin =
+            |name: &String| !wanted.is_empty() && others.related_schedules.contains(name);
+        stale.retain(|name| {
+            !wanted.contains_key(name) && (!spared.contains(name) || may_be_twin(name))
+        });
+        let remove = |name| {
+            let wanted = &wanted;
+            let twin_of =
+                move |record: &ScheduleRecord| others.twin_of(name, record, wanted).cloned();
+            self.remove_stale(name, tasks, spared.contains(name), twin_of)
+        };
+        let removals: Vec<_> = stale.iter().map(String::as_str).map(remove).collect();
+        let retired: Vec<_> =
+            stream::iter(removals).buffer_unordered(MAX_IN_FLIGHT).try_collect().await?;
+        if retired.contains(&true) {
+            retry_on_disconnect(&self.client, || self.expire_retired()).await?;
+        }
+        Ok(())
     }
 
     /// Validates the declarations of a worker that runs `tasks`.
@@ -165,61 +186,53 @@ impl Schedules {
         .await
     }
 
-    /// Moves a schedule that was declared for one of `tasks` to the name `to`, unless that name is
-    /// taken. The move is atomic and keeps the state, so no due time is lost or repeated.
-    async fn rename(&self, from: &str, to: &str, tasks: &[String]) -> Result<(), Error> {
-        // No schedule can have an invalid name.
-        let Ok(path) = self.path(from) else { return Ok(()) };
-        let rename = || async {
-            let Some((record, version)) = self.read_declared(&path, tasks).await? else {
-                return Ok(());
-            };
-            let creator = self.layout.creator(&self.client).await?;
-            let mut ops = vec![MultiOp::Delete { path: path.clone(), version }];
-            ops.extend(self.create_ops(&creator, &self.layout.schedule(to), record.data()));
-            self.write(ops).await
-        };
-        loop {
-            match retry_on_disconnect(&self.client, rename).await {
-                Err(error) if error.is(BadVersion) => {}
-                // Another worker has moved the schedule.
-                Err(error) if error.is(NoNode) || error.is(NodeExists) => return Ok(()),
-                outcome => return outcome,
-            }
-        }
-    }
-
     /// Returns the schedule at `path` and its version, if it was declared for one of `tasks`.
-    async fn read_declared(
+    pub(super) async fn read_declared(
         &self,
         path: &str,
         tasks: &[String],
     ) -> Result<Option<(ScheduleRecord, i32)>, Error> {
         let found = none_if_unreadable(self.read(path).await)?.flatten();
         let Some((Ok(record), version)) = found else { return Ok(None) };
-        let task = record.head.job.options.needs.task();
-        let is_own = record.is_declared() && tasks.iter().any(|own| own == task);
+        let is_own = record.is_declared() && tasks.iter().any(|own| own == record.task());
         Ok(is_own.then_some((record, version)))
     }
 
-    /// Removes a schedule if it was declared for one of `tasks`, and is not paused.
-    async fn remove_stale(&self, name: &str, tasks: &[String]) -> Result<(), Error> {
+    /// Removes a schedule if it was declared for one of `tasks`, and is not paused. One that
+    /// `is_spared` for another version is only removed if it is the twin of a wanted schedule.
+    ///
+    /// Returns `true` if the schedule was retired.
+    async fn remove_stale(
+        &self,
+        name: &str,
+        tasks: &[String],
+        is_spared: bool,
+        twin_of: impl Fn(&ScheduleRecord) -> Option<String>,
+    ) -> Result<bool, Error> {
         let path = self.layout.schedule(name);
         let remove = || async {
-            if let Some((record, version)) = self.read_declared(&path, tasks).await?
-                && !record.head.is_paused
-                && none_if_missing(self.write(vec![MultiOp::delete(&path, version)]).await)?
-                    .is_some()
-            {
-                let task = record.head.job.options.needs.task();
+            let found = self.read_declared(&path, tasks).await?;
+            let Some((record, version)) = found.filter(|(record, _)| !record.head.is_paused) else {
+                return Ok(false);
+            };
+            let task = record.task();
+            if let Some(kept) = twin_of(&record) {
+                self.delete_twin(name, version, &kept).await?;
+                tracing::info!(name, task, kept, "removed a schedule that has another name now");
+                return Ok(false);
+            }
+            if !is_spared {
+                self.retire(name, &record, version).await?;
                 tracing::info!(name, task, "removed a schedule that is no longer declared");
             }
-            Ok(())
+            Ok(!is_spared)
         };
         loop {
             match retry_on_disconnect(&self.client, remove).await {
-                // The master has submitted a job, or a client has replaced the schedule.
-                Err(error) if error.is(BadVersion) => {}
+                // The master has submitted a job, or another client has been faster.
+                Err(error) if error.is(BadVersion) || error.is(NodeExists) => {}
+                // Another worker has removed the schedule, or the one that was to be kept.
+                Err(error) if error.is(NoNode) => return Ok(false),
                 outcome => return outcome,
             }
         }

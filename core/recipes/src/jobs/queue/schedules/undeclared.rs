@@ -109,9 +109,15 @@ fn check_undeclared(name: &str, record: &ScheduleRecord) -> Result<(), Error> {
     if !record.is_declared() {
         return Ok(());
     }
-    let task = record.head.job.options.needs.task();
+    let task = record.task();
+    // Workers never remove a paused schedule.
+    let remedy = if record.head.is_paused {
+        "; if no App declares it any longer, remove it with `pinfold queue schedule rm`"
+    } else {
+        ""
+    };
     Err(invalid_argument(format!(
         "schedule {name:?} is declared in the code of task {task:?}; change or delete the \
-         declaration and restart the workers, or use another name"
+         declaration and restart the workers, or use another name{remedy}"
     )))
 }
