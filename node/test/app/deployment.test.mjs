@@ -2,7 +2,8 @@
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
 import { test } from "node:test";
-import { App, currentTask } from "../../index.mjs";
+import { setTimeout as sleep } from "node:timers/promises";
+import { App, currentTask, Partitioner } from "../../index.mjs";
 import { connect, hosts } from "../fixtures.mjs";
 
 let count = 0;
@@ -21,6 +22,31 @@ test("an old worker leaves a new parameter to a new worker", async (t) => {
   await Promise.all([old.worker(), old.worker(), next.worker({ concurrency: 1 })]);
   const jobs = await send.options({ maxAttempts: 1 }).submitMany(Array(12).fill(["ann", {}, "de"]));
   assert.deepEqual(await Promise.all(jobs.map((job) => job.result())), Array(12).fill(["de", 1]));
+});
+
+test("a job of a shard waits for the version that accepts it", async (t) => {
+  const [old, next] = versions(t);
+  old.task("store", (_key) => "old", { needs: ["s0"] });
+  const store = next.task("store", (_key, _ttl = 0) => "new", { needs: ["s0"] });
+  const [owner, successor, client] = await Promise.all([old.worker(), next.worker(), connect(t)]);
+  const own = async (worker, until) => {
+    const member = await Partitioner.start(client, `${old.root}-shards`, {
+      id: "a",
+      items: ["s0"],
+    });
+    const stop = new AbortController();
+    const run = member.run((shard, hold) => worker.provide(shard, hold), { signal: stop.signal });
+    await until().finally(() => stop.abort());
+    await run;
+  };
+  const job = await store.submit("greeting", 60);
+  await own(owner, async () => {
+    for (let state; state !== "delayed"; { state } = await job.info()) {
+      assert.notEqual(state, "failed");
+      await sleep(10);
+    }
+  });
+  await own(successor, async () => assert.equal(await job.result(), "new"));
 });
 
 test("a job fails once every worker has declined it", async (t) => {

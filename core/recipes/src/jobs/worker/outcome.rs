@@ -65,7 +65,7 @@ impl HandlerOutcome {
             }
             HandlerOutcome::GivenBack | HandlerOutcome::Stopped => Settlement::Declined,
             HandlerOutcome::Declined { fallback: payload @ Some(_), .. } => {
-                let misfit = Misfit { declined_by: BTreeMap::new(), payload, is_delayed: false };
+                let misfit = Misfit { declined_by: BTreeMap::new(), payload, delay_ms: 0 };
                 Settlement::Unfit(Box::new(misfit))
             }
             HandlerOutcome::Declined { reason, fallback: None } => {

@@ -136,7 +136,7 @@ impl Provisions {
         self.revision == 0 && self.provided.is_empty()
     }
 
-    fn is_permanent(&self, ability: &str) -> bool {
+    pub(crate) fn is_permanent(&self, ability: &str) -> bool {
         self.permanent.iter().flatten().any(|permanent| permanent == ability)
     }
 

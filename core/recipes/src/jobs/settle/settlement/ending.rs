@@ -10,10 +10,6 @@ use crate::jobs::layout::Creator;
 use crate::jobs::record::compact::CompactId;
 use crate::jobs::record::{Cause, DEFAULT_MAX_ATTEMPTS, JobHead, short_reason};
 
-/// The delay of a job that returns to a worker that has declined it before. That happens while the
-/// other workers are paused.
-const REPEAT_DELAY_MS: u64 = 1_000;
-
 /// The way in which an attempt ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Settlement {
@@ -39,7 +35,8 @@ pub(crate) struct Misfit {
     pub(crate) declined_by: BTreeMap<String, i64>,
     /// The payload that replaces the job's own.
     pub(crate) payload: Option<Bytes>,
-    pub(crate) is_delayed: bool,
+    /// The time before the job is assigned again, in milliseconds.
+    pub(crate) delay_ms: u64,
 }
 
 impl Misfit {
@@ -54,9 +51,9 @@ impl Misfit {
         next.scheduling.last_worker = job.worker.clone();
         next.scheduling.unstarted = true;
         next.history.declined_by.clone_from(&self.declined_by);
-        if self.is_delayed {
-            next.scheduling.delay_ms = REPEAT_DELAY_MS;
-            next.scheduling.not_before_ms = now_ms.saturating_add_unsigned(REPEAT_DELAY_MS);
+        if self.delay_ms > 0 {
+            next.scheduling.delay_ms = self.delay_ms;
+            next.scheduling.not_before_ms = now_ms.saturating_add_unsigned(self.delay_ms);
         }
         if self.payload.is_some() {
             next.options.links = next.options.links.without_placeholders();
