@@ -140,6 +140,9 @@ pub(crate) enum Step {
     /// Sends `count` calls without waiting for replies. The calls cycle through `ops`. The step
     /// then expects the output in `lines` once for each cycle.
     Burst { client: String, count: usize, ops: Vec<BurstOp>, lines: Vec<BurstLine> },
+    /// Registers an idle worker that defines `task` with `options`, as an App in another language
+    /// would. The queue must exist.
+    Define { task: String, options: Value },
     /// Closes a client and waits for its last line.
     Close { client: String },
 }

@@ -3,6 +3,7 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use pinfold_testkit::raw_client::RawClient;
 use pinfold_testkit::relay::Relay;
 use serde_json::{Value, json};
 
@@ -137,8 +138,22 @@ impl<'a> Runner<'a> {
                 self.expect(client, &event_line(id, kind, &path))
             }
             Step::Burst { client, count, ops, lines } => self.burst(client, *count, ops, lines),
+            Step::Define { task, options } => {
+                self.define(task, options);
+                Ok(())
+            }
             Step::Close { client } => self.close(client),
         }
+    }
+
+    fn define(&self, task: &str, options: &Value) {
+        let registration = json!({
+            "capacity": 0,
+            "abilities": [format!("{task}()")],
+            "definitions": [{"options": options}],
+        });
+        let path = format!("{}/workers/defines-{task}", self.root);
+        RawClient::connect(&self.server).create(&path, &format!("{registration}\n"));
     }
 
     fn relay(&mut self) -> Result<&Relay, String> {

@@ -216,6 +216,12 @@ fn planted_bugs_that_let_an_older_version_win_are_caught() {
 }
 
 #[test]
+fn planted_bugs_that_lose_a_definition_or_a_due_time_are_caught() {
+    assert_caught(RECIPES, 200, "ignore-inherited-limit", "remote jobs are assigned");
+    assert_caught(RECIPES, 200, "rename-restarts-schedule", "which does not follow");
+}
+
+#[test]
 fn planted_lifecycle_bugs_are_caught() {
     assert_caught(LIFECYCLE, 40, "found-beside-data", "is up but stuck at entry 0");
     // Only the even seeds change the members. In few of them the ensemble splits into two

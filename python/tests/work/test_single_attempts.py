@@ -47,6 +47,16 @@ def test_supervisor_returns_only_a_job_that_is_given_back(
         assert supervisor.find(f"{jobs['return'].id} failed in")
 
 
+def test_inherited_single_attempt_has_a_process_to_itself(hosts: str, tmp_path: Path) -> None:
+    (tmp_path / "tasks.py").write_text(SOURCE.replace("@app.task", "@app.task(max_attempts=1)"))
+    options = ["-p1", "-c3", "--grace=0s"]
+    with supervise(tmp_path, hosts, *options) as supervisor, submitter(hosts) as app:
+        jobs = app.remote("stop").submit_many([("raise",)] * 3)
+        supervisor.wait_for("started\n", 1)
+        assert supervisor.stop() == 0
+        assert sorted(job.info().state for job in jobs) == ["failed", "waiting", "waiting"]
+
+
 def test_worker_in_the_process_returns_only_a_job_that_is_given_back(hosts: str) -> None:
     started = threading.Semaphore(0)
     with closing(pinfold.App("/app", hosts)) as app:

@@ -56,6 +56,7 @@ mod jobs {
     mod claim;
     mod clock;
     mod controls;
+    mod definitions;
     mod deployments;
     mod failures;
     mod full_server;

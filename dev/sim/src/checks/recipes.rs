@@ -8,6 +8,7 @@ pub(crate) mod assignments;
 pub(crate) mod barriers;
 pub(crate) mod caches;
 pub(crate) mod counter;
+pub(crate) mod deployments;
 pub(crate) mod drain;
 mod exactly_once;
 pub(crate) mod exclusion;
@@ -28,6 +29,7 @@ use std::collections::BTreeMap;
 use assignments::{AssignmentId, Assignments};
 use barriers::Barriers;
 use counter::{Additions, COUNTER};
+use deployments::DeploymentChecks;
 use drain::DrainChecks;
 use exclusion::Exclusion;
 use functions::FunctionChecks;
@@ -93,6 +95,7 @@ pub(crate) struct RecipeChecks {
     pub(crate) drain: DrainChecks,
     pub(crate) limits: LimitChecks,
     functions: FunctionChecks,
+    deployments: DeploymentChecks,
     pub(crate) jobs: JobChecks,
     pub(crate) assignments: Assignments,
     pub(crate) handlers: HandlerChecks,
@@ -145,6 +148,7 @@ impl RecipeChecks {
         }
         self.items.on_change(entry, &applied.events, applied.zxid, state)?;
         self.schedules.on_change(entry, &applied.events, self.leader(SCHEDULED), state)?;
+        self.deployments.on_change(&applied.events, entry.time_ms, state)?;
         self.jobs.on_change(&applied.events, (applied.zxid, entry.time_ms), state)?;
         self.tasks.on_change(&applied.events, applied.zxid, state)
     }

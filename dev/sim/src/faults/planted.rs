@@ -29,7 +29,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 93] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 95] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -476,6 +476,16 @@ impl Bug {
             "declare-only-at-start",
             recipes("declare-only-at-start"),
             "an App's schedules stay as a canary has left them",
+        ),
+        (
+            "ignore-inherited-limit",
+            recipes("ignore-inherited-limit"),
+            "a remote job is assigned without the limit of its task's definition",
+        ),
+        (
+            "rename-restarts-schedule",
+            recipes("rename-restarts-schedule"),
+            "a schedule that gets another name forgets its last due time",
         ),
         (
             "restart-only-attempt",

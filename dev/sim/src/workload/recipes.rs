@@ -142,6 +142,8 @@ pub(crate) async fn run(
         tokio::spawn(deployments::run_remaining(user(), run_seed));
     } else if number != 3 {
         tokio::spawn(deployments::run_canaries(user()));
+    } else {
+        tokio::spawn(deployments::submit(user()));
     }
     // Jobs that follow a shard's owner take another queue and further sessions, so they are rare.
     if run_seed % 4 == 2 {

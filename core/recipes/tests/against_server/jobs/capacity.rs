@@ -8,9 +8,10 @@ use bytes::Bytes;
 use futures::future::join_all;
 use pinfold_client::ErrorCode::{NoNode, QuotaExceeded};
 use pinfold_client::{Acl, Client, CreateMode, ErrorKind, MultiOp, Options, Outcome};
+use pinfold_recipes::internal::AppHost;
 use pinfold_recipes::{
     Assignment, Failure, JobId, Place, PurgeOptions, TaskOptions, TaskQueue, Worker, WorkerEvent,
-    WorkerOptions, ensure_path,
+    WorkerOptions, ensure_path, from_json,
 };
 use pinfold_server::embedded::Server;
 
@@ -162,6 +163,29 @@ async fn jobs_that_fill_a_quota_leave_room_for_their_failure_jobs() {
         }
         assert_eq!(team.count("tasks").await, accepted.len());
     }
+}
+
+#[tokio::test]
+async fn inherited_failure_jobs_do_not_stop_a_full_queue() {
+    let team = Team::start().await;
+    team.set_limit("countHardLimit", 80).await;
+    let mut accepted = Vec::new();
+    while let Ok(job) = team.queue.submit_with(Bytes::new(), TaskOptions::new().name("pay")).await {
+        accepted.push(job);
+    }
+    let definitions = br#"{"pay":{"options":{"on_failure":"alert"}}}"#;
+    let app = AppHost::new(ROOT).tasks(["pay"]).definitions(from_json(definitions).unwrap());
+    let running = app.worker().start(&team.client).await.unwrap();
+    let all_fail = async {
+        for job in &accepted {
+            assert!(team.queue.result(job).await.unwrap().result.is_err());
+        }
+    };
+    tokio::select! {
+        () = all_fail => {}
+        () = running.worker().serve(async |_| Err(Failure::fatal("declined"))) => unreachable!(),
+    }
+    assert!((1..accepted.len()).contains(&team.count("tasks").await), "the alerts that fit");
 }
 
 #[tokio::test]
