@@ -1,6 +1,7 @@
 //! The predicate that selects jobs. Every filter of an API converts to it.
 
-pub(crate) mod arguments;
+mod arguments;
+pub(crate) mod json;
 pub(crate) mod text;
 
 use self::text::TextSearch;

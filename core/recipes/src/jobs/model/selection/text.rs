@@ -2,16 +2,14 @@
 
 use std::str::FromStr;
 
-use memchr::memmem::{self, Finder};
+use memchr::memmem::Finder;
 use pinfold_client::Error;
 
-use super::arguments::{ArgumentSearch, ascii};
+use super::arguments::{ArgumentSearch, without_labels};
+use super::json::{ascii, is_json};
 use crate::base::session::invalid_argument;
 use crate::jobs::model::job::FoundJob;
 use crate::jobs::model::job_key::job_key;
-
-/// The text that precedes the positional and the keyword arguments in the payload of an App's job.
-const ARGUMENT_LABELS: [&[u8]; 2] = [br#"{"args":"#, br#","kwargs":"#];
 
 /// The part of a job in which a text is searched.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,20 +75,31 @@ impl TextSearch {
 
     fn is_in_arguments(&self, payload: &[u8]) -> bool {
         let parts = without_labels(payload);
-        let has_values = match &self.arguments {
-            Some(arguments) => arguments.is_in(parts),
-            None => self.stored_form.as_ref().is_some_and(|form| {
-                parts.iter().any(|part| contains_any(part, std::slice::from_ref(form)))
-            }),
+        let has_text = || parts.iter().any(|part| self.is_in(part));
+        let has_stored_form = |form: &Finder<'static>| {
+            parts.iter().any(|part| contains_any(part, std::slice::from_ref(form)))
         };
-        has_values || parts.iter().any(|part| self.is_in(part))
+        match &self.arguments {
+            // In JSON, the text `name=value` can only be inside a string, which is no argument.
+            Some(list) => {
+                list.is_in(payload) || (has_text() && !(list.names_argument() && is_json(payload)))
+            }
+            None => self.stored_form.as_ref().is_some_and(has_stored_form) || has_text(),
+        }
+    }
+
+    /// Also finds a text that was copied from a page, which shows line breaks as spaces.
+    fn is_in_error(&self, message: &str) -> bool {
+        let one_line = || Vec::from_iter(message.split_ascii_whitespace()).join(" ");
+        let is_reflowed = message.contains(['\n', '\t']) || message.contains("  ");
+        self.is_in(message.as_bytes()) || (is_reflowed && self.is_in(one_line().as_bytes()))
     }
 
     pub(super) fn matches(&self, job: &FoundJob) -> bool {
         let key = &job.head.options.key;
         let is_in_arguments =
             || job.payload.as_ref().is_some_and(|(data, _)| self.is_in_arguments(data));
-        let is_in_error = || self.is_in(job.error_message().as_bytes());
+        let is_in_error = || self.is_in_error(job.error_message());
         match self.scope {
             SearchScope::Anywhere => {
                 self.is_in(key.as_bytes()) || is_in_error() || is_in_arguments()
@@ -131,13 +140,6 @@ fn stored_form(text: &str) -> String {
     text.replace("\": ", "\":").replace(", \"", ",\"")
 }
 
-/// Returns the parts of a payload around [`ARGUMENT_LABELS`], which would match in every job.
-fn without_labels(payload: &[u8]) -> [&[u8]; 2] {
-    let [positional, keyword] = ARGUMENT_LABELS;
-    let Some(call) = payload.strip_prefix(positional) else { return [payload, &[]] };
-    memmem::find(call, keyword).map_or([call, &[]], |at| [&call[..at], &call[at + keyword.len()..]])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -154,8 +156,16 @@ mod tests {
             "customer=zoë",
             r#"customer="Zo\u00eb""#,
             "zip=123",
-            "x=1",
-            "dpi=3000",
+            "crop.x=1",
+            "crop.y=[2, 3]",
+            "crop.y=",
+            "?dpi=3000",
+            r#""x": 1"#,
+            "customer='Zoë'",
+            "crop={'x': 1, 'y': [2, 3]}",
+            r#"(12, 'a, "b"')"#,
+            "width=640 zip=123",
+            "zip = '123'  crop.x = 1, width=640",
             r#"crop={"x": 1, "y": [2, 3]}"#,
             "zip=123, width=640",
             r#"(12, "a, \"b\"", width=640)"#,
@@ -169,8 +179,13 @@ mod tests {
             "width=64",
             "customer=zo",
             "depth=7",
-            "dpi=300",
-            "q=1",
+            "x=1",
+            "dpi=3000",
+            "crop.x=2",
+            "crop.width=640",
+            "width='640'",
+            "width=640 zip=12",
+            "width=640 x=1",
             "width=640, zip=12",
             r#"2, "a, \"b\"""#,
             r#""width": 64"#,
@@ -181,5 +196,33 @@ mod tests {
 
         let cut_off = br#"{"args":[],"kwargs":{"width":640"#;
         assert!(!TextSearch::new("width=640", SearchScope::Arguments).is_in_arguments(cut_off));
+    }
+
+    #[test]
+    fn name_matches_only_an_argument_or_a_property_of_a_positional_object() {
+        let finds = |text, payload: &str| {
+            TextSearch::new(text, SearchScope::Arguments).is_in_arguments(payload.as_bytes())
+        };
+        for (payload, is_found) in [
+            (r#"{"args":[1,{"width":640}],"kwargs":{}}"#, true),
+            (r#"{"args": [], "kwargs": {"a\"": "]", "width": 640}}"#, true),
+            (r#"{"args":[{"width":640,"note":"cut o"#, true),
+            (r#"{"width":640}"#, true),
+            (r#"[{"width":640}]"#, true),
+            ("[resize] width=640", true),
+            (r#"{"args":[[{"width":640}]],"kwargs":{}}"#, false),
+            (r#"{"args":[{"crop":{"width":640}}],"kwargs":{}}"#, false),
+            (r#"{"args":[],"kwargs":{"crop":{"width":640}}}"#, false),
+            (r#"{"args":[],"kwargs":{"note":"was width=640"}}"#, false),
+            (r#"{"args":["was width=640 and is cut o"#, false),
+            (r#"{"crop":{"width":640}}"#, false),
+        ] {
+            assert_eq!(finds("width=640", payload), is_found, "{payload}");
+        }
+        let call =
+            r#"{"args":[{"crop":{"width":640}}],"kwargs":{"to":"o'neil o'day","n":"a.b=1"}}"#;
+        for text in ["crop.width=640", "a.b=1", "to=o'neil o'day", r"to='o\'neil o\'day'"] {
+            assert!(finds(text, call), "{text}");
+        }
     }
 }
