@@ -163,6 +163,7 @@ const ROUTES: &[ConsoleRoute] = &[
     ConsoleRoute::read("jobs", ConsoleEndpoint::Queues(jobs::jobs)),
     ConsoleRoute::read("job-ids", ConsoleEndpoint::Queues(jobs::job_ids)),
     ConsoleRoute::read("dependents", ConsoleEndpoint::Queues(jobs::dependents)),
+    ConsoleRoute::read("retry-preview", ConsoleEndpoint::Queues(jobs::retry_preview)),
     ConsoleRoute::read("workflow", ConsoleEndpoint::Queues(jobs::workflow)),
     ConsoleRoute::read("workflows", ConsoleEndpoint::Queues(jobs::workflows)),
     ConsoleRoute::read("workers", ConsoleEndpoint::Queues(queues::workers)),

@@ -44,6 +44,7 @@ const READS: &[&str] = &[
     "queue?path=QUEUE",
     "queues",
     "recipe?path=QUEUE",
+    "retry-preview?path=QUEUE&ids=t-0000000000",
     "schedules?path=QUEUE",
     "task?path=QUEUE&id=t-0000000000",
     "workers?path=QUEUE",

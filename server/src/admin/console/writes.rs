@@ -92,6 +92,14 @@ fn inherited_acl(shared: &Shared, path: &str) -> Vec<Acl> {
     acl.unwrap_or_else(Acl::open_unsafe)
 }
 
+/// Describes the znode without which `op` fails with `NO_NODE`.
+fn required_znode(op: &Op) -> String {
+    match (op, op.path().rsplit_once('/')) {
+        (Op::Create { .. }, Some((parent, _))) => format!("the parent {parent}"),
+        _ => op.path().to_owned(),
+    }
+}
+
 pub(super) fn check_writable(shared: &Shared) -> Result<(), HttpError> {
     if shared.mode().is_none() || shared.is_read_only() {
         let message = "the server is not accepting writes; its log gives the reason";
@@ -141,6 +149,7 @@ pub(super) async fn write(
         return Err((StatusCode::INSUFFICIENT_STORAGE, message.to_owned()));
     };
     let _reservation = Reservation { shared, bytes: reserved };
+    let targets: Vec<_> = ops.iter().map(required_znode).collect();
     let (reply_tx, done) = oneshot::channel();
     let write = OperatorWrite { ops, auth, address: caller.address() };
     let _ = shared.pipeline().send(Message::Write(write, reply_tx));
@@ -155,6 +164,9 @@ pub(super) async fn write(
                 _ => Value::Null,
             });
             Ok(json!({ "created": created.collect::<Value>() }))
+        }
+        Ok(Ok(Outcome::MultiFailed { index, error: ErrorCode::NoNode })) => {
+            Err((StatusCode::CONFLICT, format!("{} does not exist", targets[index])))
         }
         Ok(Ok(Outcome::MultiFailed { error, .. } | Outcome::Failed(error))) => Err(refusal(error)),
         _ => {

@@ -63,9 +63,15 @@ async fn counts_searches_and_workflows_omit_jobs_that_the_caller_may_not_read() 
     let dependents = |user| read(&server, user, &dependents)["dependents"].take();
     assert_eq!(dependents(ANN), json!([{ "id": id(3), "inputs": [id(2)] }]));
     assert_eq!(dependents(BOB), json!([]));
+    let failed = json!({ "attempt": 1, "needs": [after(1)] });
+    let failed = json!({ "attempt": 0, "reason": "", "failed_input": id(1), "task": failed });
+    store(&anyone, "dead", 4, failed, "").await;
+    let preview = format!("retry-preview?path=/jobs&ids={}", id(4));
+    assert_eq!(read(&server, ANN, &preview)["inputs"], json!([id(1)]));
+    assert_eq!(read(&server, BOB, &preview)["inputs"], json!([]));
     assert_eq!(found(&server, ANN, "search=classified"), json!([id(1)]));
     assert_eq!(found(&server, BOB, "search=classified"), json!([]));
-    assert_eq!(found(&server, BOB, ""), json!([id(2), id(0)]));
+    assert_eq!(found(&server, BOB, ""), json!([id(4), id(2), id(0)]));
     assert_eq!(call(&server, BOB, &format!("workflow?path=/jobs&id={}", id(3)), None).0, 403);
     ann.set_acl("/jobs/dead", &Acl::creator_all(), -1).await.unwrap();
     assert_eq!(call(&server, BOB, "overview?path=/jobs", None).0, 403);

@@ -25,19 +25,22 @@ pub struct JobQuery {
     pub error: Option<String>,
     /// The `pattern` of a message in a group of failures.
     pub message: Option<String>,
+    /// One of the messages that have this pattern.
+    pub exact_message: Option<String>,
     /// The text to find.
     pub search: Option<TextSearch>,
 }
 
 impl JobQuery {
     pub(crate) fn selection(&self) -> JobSelection {
-        let JobQuery { states, tasks, error, message, search } = self;
+        let JobQuery { states, tasks, error, message, exact_message, search } = self;
         let jobs = if states.is_empty() {
             JobSelection::all()
         } else {
             JobSelection::new(states.iter().copied())
         };
         let jobs = jobs.failure(error.clone(), message.clone()).text(search.clone());
+        let jobs = jobs.exact_message(exact_message.clone());
         if tasks.is_empty() { jobs } else { jobs.names(tasks) }
     }
 }

@@ -70,6 +70,7 @@ struct WorkflowJob {
     state: JobState,
     /// The length of the shortest path from the root.
     depth: usize,
+    started_ms: i64,
     ended_ms: Option<i64>,
     failed_input: Option<CompactId>,
 }
@@ -77,6 +78,12 @@ struct WorkflowJob {
 impl WorkflowJob {
     fn is_dead(&self) -> bool {
         matches!(self.state, JobState::Failed | JobState::Cancelled)
+    }
+
+    /// Returns how long the job's last attempt has run, unless the job waits for its next one.
+    fn duration_ms(&self, now_ms: i64) -> Option<i64> {
+        let end_ms = if self.state == JobState::Running { now_ms } else { self.ended_ms? };
+        (self.started_ms != 0).then(|| end_ms.saturating_sub(self.started_ms))
     }
 }
 
@@ -139,10 +146,14 @@ impl Inspector<'_> {
         let members = self.members(root);
         let tasks = members.by_task();
         let step_count = tasks.len();
+        let now_ms = self.tree.now_ms();
         let steps = tasks.into_iter().take(MAX_SHOWN).map(|(task, mut ids)| {
-            // Only the first jobs of a step are shown, so the most urgent ones come first.
-            ids.sort_by_key(|id| {
-                URGENCY.iter().position(|state| *state == members.by_id[id].state)
+            // Only the first jobs of a step are shown, so the most urgent states come first, and
+            // the longest jobs of each.
+            ids.sort_by_cached_key(|id| {
+                let job = &members.by_id[id];
+                let urgency = URGENCY.iter().position(|state| *state == job.state);
+                (urgency, Reverse(job.duration_ms(now_ms)))
             });
             let jobs = ids.iter().take(MAX_JOBS_PER_STEP).filter_map(row).collect();
             StepView { task: task.to_owned(), counts: members.count(&ids), jobs }
@@ -191,10 +202,12 @@ impl Inspector<'_> {
                 let task = label(job.task());
                 let state = self.standing(&job).state();
                 workflow.add(&job, state);
+                let started_ms = job.head.history.started_ms;
                 let FoundJob { ended_ms, failed_input, .. } = job;
-                members
-                    .by_id
-                    .insert(id, WorkflowJob { task, state, depth, ended_ms, failed_input });
+                members.by_id.insert(
+                    id,
+                    WorkflowJob { task, state, depth, started_ms, ended_ms, failed_input },
+                );
             }
         }
         members

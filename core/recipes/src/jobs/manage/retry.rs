@@ -7,9 +7,9 @@
 //! before their dependents.
 
 pub(crate) mod causes;
-mod dependents;
+pub(crate) mod dependents;
 pub(crate) mod exclusion;
-pub(crate) mod lost_inputs;
+pub(crate) mod report;
 mod stopping;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -122,21 +122,7 @@ pub(crate) async fn retry_many(
     layout: &Layout,
     jobs: &[JobId],
 ) -> Vec<Result<RetryOutcome, Error>> {
-    let mut retry = Retry::new(client, layout);
-    let together = layout.keep_acl_fresh(client, retry.run(jobs)).await;
-    let mut outcomes = Vec::with_capacity(jobs.len());
-    for job in jobs {
-        outcomes.push(match &together {
-            Ok(causes) => Ok(retry.outcome(job, causes)),
-            // A job that the server rejects must not hold back the others.
-            Err(error) if jobs.len() > 1 && classify(error) == ErrorClass::Rejected => {
-                let alone = retry.run(std::slice::from_ref(job)).await;
-                alone.map(|causes| retry.outcome(job, &causes))
-            }
-            Err(error) => Err(error.clone()),
-        });
-    }
-    outcomes
+    Retry::new(client, layout).run_all(jobs).await
 }
 
 /// One call to [`retry_many`].
@@ -166,6 +152,24 @@ impl<'a> Retry<'a> {
             is_reply_lost: false,
             deletes_first: false,
         }
+    }
+
+    async fn run_all(&mut self, jobs: &[JobId]) -> Vec<Result<RetryOutcome, Error>> {
+        let Retry { client, layout, .. } = *self;
+        let together = layout.keep_acl_fresh(client, self.run(jobs)).await;
+        let mut outcomes = Vec::with_capacity(jobs.len());
+        for job in jobs {
+            outcomes.push(match &together {
+                Ok(causes) => Ok(self.outcome(job, causes)),
+                // A job that the server rejects must not hold back the others.
+                Err(error) if jobs.len() > 1 && classify(error) == ErrorClass::Rejected => {
+                    let alone = self.run(std::slice::from_ref(job)).await;
+                    alone.map(|causes| self.outcome(job, &causes))
+                }
+                Err(error) => Err(error.clone()),
+            });
+        }
+        outcomes
     }
 
     fn run<'f>(&'f mut self, jobs: &'f [JobId]) -> BoxFuture<'f, Result<Causes, Error>> {

@@ -4,6 +4,8 @@ use crate::jobs::model::job::{FoundJob, Place};
 
 /// The maximum length of a pattern, in bytes.
 const MAX_PATTERN: usize = 200;
+/// The number of bytes by which messages of one pattern are told apart.
+const MAX_SHORT_MESSAGE: usize = 256;
 /// The words after which a number identifies the error, as in `Errno 28`.
 const CODE_WORDS: [&str; 4] = ["code", "errno", "error", "signal"];
 /// The beginnings of further such words, as in `HTTP 503` and `HTTPError: 429`.
@@ -26,6 +28,12 @@ impl FoundJob {
     /// Returns the message of the last failure, or an empty string.
     pub(crate) fn error_message(&self) -> &str {
         self.head.history.last_failure.as_ref().map_or("", |last| &last.reason)
+    }
+
+    /// Returns the beginning of [`FoundJob::error_message`], which fits into a URL.
+    pub(crate) fn short_error_message(&self) -> &str {
+        let message = self.error_message();
+        &message[..message.floor_char_boundary(MAX_SHORT_MESSAGE)]
     }
 }
 

@@ -20,6 +20,7 @@ pub struct JobSelection {
     error_types: Vec<String>,
     /// The name and the message pattern of a group of failures.
     failure: (Option<String>, Option<String>),
+    exact_message: Option<String>,
     text: Option<TextSearch>,
 }
 
@@ -32,6 +33,7 @@ impl JobSelection {
             names: None,
             error_types: Vec::new(),
             failure: (None, None),
+            exact_message: None,
             text: None,
         }
     }
@@ -64,6 +66,11 @@ impl JobSelection {
         JobSelection { failure: (name, pattern), ..self }
     }
 
+    /// Selects only the jobs with this [`FoundJob::short_error_message`].
+    pub(crate) fn exact_message(self, exact_message: Option<String>) -> JobSelection {
+        JobSelection { exact_message, ..self }
+    }
+
     /// Selects only the jobs that contain a text.
     pub(crate) fn text(self, text: Option<TextSearch>) -> JobSelection {
         JobSelection { text, ..self }
@@ -93,6 +100,15 @@ impl JobSelection {
 
     /// Checks every condition except the state, which can take further reads.
     pub(crate) fn has_record(&self, job: &FoundJob) -> bool {
+        self.has_task_and_failure(job) && self.text.as_ref().is_none_or(|text| text.matches(job))
+    }
+
+    /// Returns `true` if the text could be in arguments that the result of `job` has not kept.
+    pub(crate) fn may_miss(&self, job: &FoundJob) -> bool {
+        self.text.as_ref().is_some_and(|text| text.may_miss(job)) && self.has_task_and_failure(job)
+    }
+
+    fn has_task_and_failure(&self, job: &FoundJob) -> bool {
         let error_type = job.head.history.error_type();
         let (name, pattern) = &self.failure;
         self.names.as_ref().is_none_or(|names| names.iter().any(|name| name == job.task()))
@@ -100,7 +116,7 @@ impl JobSelection {
                 || self.error_types.iter().any(|wanted| wanted == error_type))
             && name.as_deref().is_none_or(|name| Some(name) == job.error_name())
             && pattern.as_ref().is_none_or(|pattern| *pattern == pattern_of(job.error_message()))
-            && self.text.as_ref().is_none_or(|text| text.matches(job))
+            && self.exact_message.as_ref().is_none_or(|text| text == job.short_error_message())
     }
 
     /// Returns `true` if `job` is selected in any state.

@@ -4,7 +4,7 @@
 //! server keeps nothing in between, so every result follows the caller's current permissions.
 
 use pinfold_proto::Id;
-use pinfold_recipes::internal::inspect::{JobQuery, SearchScope, TextSearch};
+use pinfold_recipes::internal::inspect::{InputLoss, JobQuery, SearchScope, TextSearch};
 use serde_json::{Value, json};
 
 use super::{
@@ -17,7 +17,7 @@ use crate::admin::console::{Console, HttpError};
 /// The maximum length of a search text, in bytes.
 const MAX_SEARCH: usize = 1_024;
 
-/// Parses the parameters that select jobs. An empty `task` or `message` is a value like any other.
+/// Parses the parameters that select jobs. An empty task or message is a value like any other.
 pub(super) fn parse_filter(query: &Query) -> Result<JobQuery, HttpError> {
     let states = optional(query, "state").into_iter().flat_map(|names| names.split(','));
     let states = states.map(str::parse).collect::<Result<_, _>>();
@@ -32,6 +32,7 @@ pub(super) fn parse_filter(query: &Query) -> Result<JobQuery, HttpError> {
         tasks: Vec::from_iter(query.get("task").cloned()),
         error: optional(query, "error").map(str::to_owned),
         message: query.get("message").cloned(),
+        exact_message: query.get("exact_message").cloned(),
         search: text.map(|text| TextSearch::new(text, scope)),
     })
 }
@@ -61,7 +62,7 @@ pub(in crate::admin::console) fn jobs(
     })
 }
 
-/// Returns the IDs of a range of the matching jobs.
+/// Returns the IDs of a range of the matching jobs. With `action=retry`, it adds a preview.
 pub(in crate::admin::console) fn job_ids(
     console: &Console,
     query: &Query,
@@ -69,21 +70,48 @@ pub(in crate::admin::console) fn job_ids(
 ) -> Result<Value, HttpError> {
     let filter = parse_filter(query)?;
     let after = optional(query, "after");
-    inspect(console, query, ids, |queue| Ok(json!(queue.job_ids(&filter, after)?)))
+    let previews_retry = optional(query, "action") == Some("retry");
+    inspect(console, query, ids, |queue| {
+        Ok(json!(queue.job_ids(&filter, after, previews_retry)?))
+    })
 }
 
-/// Returns a range of the jobs that have an input from the ID `first` to the ID `last`.
+/// Returns a range of the jobs that lose an input if it is deleted, or with `action=cancel` if it
+/// is cancelled. The IDs `first` and `last` limit the inputs.
 pub(in crate::admin::console) fn dependents(
     console: &Console,
     query: &Query,
     ids: &[Id],
 ) -> Result<Value, HttpError> {
-    let first = parse_job_id(required(query, "first")?)?;
-    let last = parse_job_id(required(query, "last")?)?;
+    let loss = match optional(query, "action") {
+        Some("cancel") => InputLoss::Failure,
+        _ => InputLoss::Deletion,
+    };
+    let range = match optional(query, "first") {
+        Some(first) => Some([parse_job_id(first)?, parse_job_id(required(query, "last")?)?]),
+        None => None,
+    };
     let after = optional(query, "after");
-    inspect(console, query, ids, |queue| {
-        Ok(json!(queue.dependents_of_range([&first, &last], after)?))
-    })
+    inspect(console, query, ids, |queue| Ok(json!(queue.dependents_of_range(loss, range, after)?)))
+}
+
+/// Returns what a retry would also revive. The retry applies to the jobs `ids`, or to those jobs of
+/// a `workflow` that are in one of the given states.
+pub(in crate::admin::console) fn retry_preview(
+    console: &Console,
+    query: &Query,
+    ids: &[Id],
+) -> Result<Value, HttpError> {
+    if let Some(root) = optional(query, "workflow") {
+        let root = parse_job_id(root)?;
+        let states = parse_filter(query)?.states;
+        return inspect(console, query, ids, |queue| {
+            Ok(json!(queue.preview_retry(&queue.workflow_jobs(&root, &states))?))
+        });
+    }
+    let jobs = required(query, "ids")?.split(',').map(parse_job_id);
+    let jobs = jobs.collect::<Result<Vec<_>, _>>()?;
+    inspect(console, query, ids, |queue| Ok(json!(queue.preview_retry(&jobs)?)))
 }
 
 /// Returns the workflow of which a job is the root.

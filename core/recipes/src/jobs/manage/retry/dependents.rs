@@ -9,7 +9,7 @@ use crate::jobs::layout::listing::{FULL_PAGE, Listing};
 use crate::jobs::record::compact::CompactId;
 
 /// The first and the last of the jobs that have failed because of one input.
-pub(super) type DependentRange = [CompactId; 2];
+pub(crate) type DependentRange = [CompactId; 2];
 
 /// Returns the jobs in `ranges` that may have a dead letter, each once and in ascending order.
 pub(super) async fn list_ranges(
@@ -42,7 +42,7 @@ pub(super) async fn list_ranges(
 }
 
 /// Sorts `ranges`, and joins those that overlap.
-fn merge(mut ranges: Vec<DependentRange>) -> Vec<DependentRange> {
+pub(crate) fn merge(mut ranges: Vec<DependentRange>) -> Vec<DependentRange> {
     // A record that was edited by hand can have its ends in the wrong order.
     ranges.retain(|[first, last]| first <= last);
     ranges.sort_unstable();

@@ -109,6 +109,12 @@ impl TextSearch {
             SearchScope::Error => is_in_error(),
         }
     }
+
+    /// Returns `true` if the search covers arguments that the record of `job` lacks.
+    pub(super) fn may_miss(&self, job: &FoundJob) -> bool {
+        matches!(self.scope, SearchScope::Anywhere | SearchScope::Arguments)
+            && job.payload.as_ref().is_none_or(|(kept, bytes)| kept.len() < *bytes)
+    }
 }
 
 fn contains_any(data: &[u8], forms: &[Finder<'static>]) -> bool {

@@ -4,7 +4,9 @@ use futures::future::join_all;
 use hyper::StatusCode;
 use pinfold_client::{Client, Error};
 use pinfold_proto::Acl;
-use pinfold_recipes::internal::inspect::{Inspector, JobSelection, JobState, lost_inputs};
+use pinfold_recipes::internal::inspect::{
+    Inspector, JobSelection, JobState, RetryReport, retry_and_report,
+};
 use pinfold_recipes::{JobId, PurgeOptions, RetryOutcome, TaskQueue};
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -57,8 +59,9 @@ impl ActionRun<'_> {
         if jobs.is_empty() {
             return Err((StatusCode::CONFLICT, "no job of the workflow has failed".to_owned()));
         }
-        let outcomes = self.change_group(self.open_session(acl).await?, &jobs).await;
-        self.report(jobs.into_iter().zip(outcomes).collect(), 0)
+        let mut related = Vec::new();
+        let outcomes = self.change_group(self.open_session(acl).await?, &jobs, &mut related).await;
+        self.report(jobs.into_iter().zip(outcomes).collect(), 0, &related)
     }
 
     pub(super) async fn cancel_workflow(&self, root: &JobId) -> Result<Value, HttpError> {
@@ -111,15 +114,16 @@ impl ActionRun<'_> {
                 Err(error) => outcomes.push((job, Err(error))),
             }
         }
+        let mut related = Vec::new();
         for (acl, jobs) in groups {
             let changed = match self.open_session(acl).await {
-                Ok(client) => self.change_group(client, &jobs).await,
+                Ok(client) => self.change_group(client, &jobs, &mut related).await,
                 Err(error) => vec![Err(error); jobs.len()],
             };
             outcomes.extend(jobs.into_iter().zip(changed));
         }
         let skipped = names.len() - outcomes.len();
-        self.report(outcomes, skipped)
+        self.report(outcomes, skipped, &related)
     }
 
     /// Builds the response. The request fails as a whole if no job was changed, unless it has a
@@ -128,10 +132,12 @@ impl ActionRun<'_> {
         &self,
         outcomes: Vec<(JobId, JobOutcome)>,
         skipped: usize,
+        related: &[JobId],
     ) -> Result<Value, HttpError> {
         let is_about_state =
             |status| [StatusCode::NOT_FOUND, StatusCode::CONFLICT].contains(&status);
-        if outcomes.iter().all(|(_, outcome)| outcome.is_err())
+        if related.is_empty()
+            && outcomes.iter().all(|(_, outcome)| outcome.is_err())
             && let Some((_, Err(error))) = outcomes.first()
             && !(self.request.selection.is_some() && is_about_state(error.0))
         {
@@ -145,10 +151,20 @@ impl ActionRun<'_> {
                 json!({ "task": job.as_str(), "error": message, "status": status.as_u16() })
             }
         });
-        Ok(json!({ "outcomes": entries.collect::<Value>(), "skipped": skipped }))
+        let mut response = json!({ "outcomes": entries.collect::<Value>(), "skipped": skipped });
+        if !related.is_empty() {
+            response["related"] = related.iter().map(JobId::as_str).collect();
+        }
+        Ok(response)
     }
 
-    async fn change_group(&self, client: Client, jobs: &[JobId]) -> Vec<JobOutcome> {
+    /// Applies the action to `jobs`, and adds the other jobs that a retry revives to `related`.
+    async fn change_group(
+        &self,
+        client: Client,
+        jobs: &[JobId],
+        related: &mut Vec<JobId>,
+    ) -> Vec<JobOutcome> {
         let queue = TaskQueue::new(client.clone(), &self.request.path);
         let report = |changed: Vec<Result<bool, Error>>, refusal: &str| -> Vec<JobOutcome> {
             let outcomes = jobs.iter().zip(changed).map(|(job, changed)| match changed {
@@ -160,7 +176,10 @@ impl ActionRun<'_> {
         };
         let outcomes = match &self.request.action {
             QueueAction::Retry { .. } | QueueAction::RetryWorkflow { .. } => {
-                self.retry(&client, &queue, jobs).await
+                let RetryReport { outcomes, related: revived } =
+                    retry_and_report(&client, &self.request.path, jobs).await;
+                related.extend(revived);
+                jobs.iter().zip(outcomes).map(|(job, outcome)| report_retry(job, outcome)).collect()
             }
             QueueAction::Cancel { .. } => {
                 let reason = self.cancellation_reason();
@@ -186,20 +205,6 @@ impl ActionRun<'_> {
         // If closing fails, the session expires.
         let _ = client.close().await;
         outcomes
-    }
-
-    /// Retries `jobs`, except those that would fail again at once because an input was deleted.
-    async fn retry(&self, client: &Client, queue: &TaskQueue, jobs: &[JobId]) -> Vec<JobOutcome> {
-        // After an error, the retry repeats the same reads, and reports the error for each job.
-        let lost = lost_inputs(client, &self.request.path, jobs).await.unwrap_or_default();
-        let possible = Vec::from_iter(jobs.iter().filter(|job| !lost.contains_key(*job)).cloned());
-        let mut retries = queue.retry_many(&possible).await.into_iter();
-        let outcome = |job: &JobId| match lost.get(job) {
-            Some(input) => Ok(RetryOutcome::Refused(format!("it needs the deleted job {input}"))),
-            None => retries.next().unwrap_or(Ok(RetryOutcome::NotFailed)),
-        };
-        let outcomes = jobs.iter().zip(jobs.iter().map(outcome));
-        outcomes.map(|(job, outcome)| report_retry(job, outcome)).collect()
     }
 
     /// Reads the queue with the caller's permissions, on a blocking thread.
