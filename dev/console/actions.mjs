@@ -6,8 +6,9 @@ import {
   button,
   checkAndCapture,
   dialog,
-  logIn,
+  holdRequests,
   open,
+  openAsAdmin,
   page,
   pinfold,
   startPinfold,
@@ -23,25 +24,6 @@ import {
   times,
   waiting,
 } from "./queues.mjs";
-
-async function openAsAdmin(fragment) {
-  await open(fragment);
-  await logIn();
-}
-
-/** Holds back the requests to `route` until the returned function is called. */
-async function holdRequests(context, route) {
-  let release;
-  const released = new Promise((resolve) => {
-    release = resolve;
-  });
-  await page.route(`**/api/${route}`, (held) => released.then(() => held.continue()));
-  context.after(() => {
-    release();
-    return page.unrouteAll({ behavior: "wait" });
-  });
-  return release;
-}
 
 /** Completes a double click on a button that its first click has put under the pointer. */
 async function clickSecondTime(name) {

@@ -97,7 +97,10 @@ export const startServer = (name, settings, adminPort = 0) =>
 async function openPage(options) {
   const opened = await browser.newPage({ viewport: WIDE, ...options });
   opened.setDefaultTimeout(60_000);
-  opened.on("dialog", () => assert.fail("a user's text was executed as a script"));
+  opened.on("dialog", (shown) => {
+    assert.equal(shown.type(), "beforeunload", "a user's text was executed as a script");
+    return shown.accept();
+  });
   opened.on("pageerror", (error) => assert.fail(error));
   return opened;
 }
@@ -153,6 +156,25 @@ export async function logIn() {
   await page.reload();
   await submitLogin(ADMIN);
   await button("Log out").waitFor();
+}
+
+export async function openAsAdmin(fragment) {
+  await open(fragment);
+  await logIn();
+}
+
+/** Holds back the requests to `route` until the returned function is called. */
+export async function holdRequests(context, route) {
+  let release;
+  const released = new Promise((resolve) => {
+    release = resolve;
+  });
+  await page.route(`**/api/${route}`, (held) => released.then(() => held.continue()));
+  context.after(() => {
+    release();
+    return page.unrouteAll({ behavior: "wait" });
+  });
+  return release;
 }
 
 async function assertAccessible(name, options = {}) {

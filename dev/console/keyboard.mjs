@@ -44,7 +44,8 @@ export function keyboardTests() {
     await page.getByRole("dialog", { name: "Retry 2 jobs?" }).getByText("Confirm").press("Enter");
     await waitForFocus(button("Close"));
     await page.getByRole("link", { name: "Failed 0" }).waitFor();
-    await page.keyboard.press("Enter");
+    // A second Enter could count as a double click.
+    await page.keyboard.press("Escape");
     await button("Close").waitFor({ state: "detached" });
     await waitForFocusInMain();
 
@@ -98,7 +99,6 @@ export function keyboardTests() {
     t.after(() => worker.kill());
     pinfold("queue", "schedule", "add", "/keys", "nightly", "--cron", "30 2 * * *", "payload");
     await useOwnPage(t);
-    // The start page redirects after the login, which could overtake the next navigation.
     await open("board/keys");
     await logIn();
     for (const [tab, label] of [

@@ -4,6 +4,8 @@ import { importTree, pinfold } from "./harness.mjs";
 import { id, record } from "./jobs.mjs";
 
 const WEEK_MS = 7 * 24 * 3_600_000;
+/** How much of its arguments a result keeps. */
+const KEPT_BYTES = 256;
 
 const head = (task) => ({ attempt: 1, max: 5, needs: [`${task}()`] });
 
@@ -18,6 +20,18 @@ export function retrying(task, reason) {
 
 export function failed(task, reason) {
   return ["dead", { attempt: 5, worker: "web-1", ended: Date.now(), reason, task: head(task) }];
+}
+
+/** Returns a job that waits for the jobs with the given numbers. */
+export function after(task, numbers) {
+  const links = `workflow:${JSON.stringify({ after: numbers.map(id) })}`;
+  return ["tasks", { ...head(task), needs: [`${task}()`, links] }];
+}
+
+export function done(name, call, runMs = 1) {
+  const [text, ended] = [JSON.stringify(call), Date.now()];
+  const args = { text: text.slice(0, KEPT_BYTES), bytes: text.length };
+  return ["results", { attempt: 1, worker: "web-1", started: ended - runMs, ended, name, args }];
 }
 
 export const times = (count, job) => Array(count).fill(job);

@@ -1,6 +1,7 @@
 // The console's entry point, which renders the navigation, the login form and the selected view.
 
 import { checkLogin, currentUser, link, logInAndStore, storedLogin, useLive } from "./api.js";
+import { guardDrafts } from "./drafts.js";
 import { keepFocus } from "./focus.js";
 import { Holders } from "./holders/list.js";
 import { Login, LoginPage } from "./login.js";
@@ -8,6 +9,7 @@ import { html, render, useEffect, useState } from "./preact.js";
 import { ignoreRepeatedPresses } from "./presses.js";
 import { Charts, Servers, Sessions } from "./servers.js";
 import { Start } from "./start.js";
+import { BulkDialog } from "./tasks/bulk.js";
 import { Jobs } from "./tasks/queues.js";
 import { Tree } from "./tree.js";
 
@@ -27,12 +29,13 @@ const LOGIN_ENDED = "The server no longer accepts your login. Log in again.";
 
 /** Parses the URL fragment, which has the form `#view/path?query`. The path may be empty. */
 function parseRoute() {
-  const [, view, path, query] = /^#?([^/?]*)([^?]*)(.*)$/.exec(location.hash);
+  const { hash } = location;
+  const [, view, path, query] = /^#?([^/?]*)([^?]*)(.*)$/.exec(hash);
   try {
     const known = Object.hasOwn(VIEWS, view) ? view : "tree";
-    return { view: known, path: decodeURIComponent(path), query: new URLSearchParams(query) };
+    return { hash, view: known, path: decodeURIComponent(path), query: new URLSearchParams(query) };
   } catch {
-    return { view: "tree", path: "", query: new URLSearchParams() };
+    return { hash, view: "tree", path: "", query: new URLSearchParams() };
   }
 }
 
@@ -51,6 +54,8 @@ function takeLogin() {
 function Page() {
   const [at, setAt] = useState(parseRoute());
   const [login, setLogin] = useState({ isPending: true });
+  // A bulk action lives here, so that its report outlasts the view that has started it.
+  const [bulk, onBulk] = useState(null);
   useEffect(() => {
     const follow = async (credentials) => {
       setAt(parseRoute());
@@ -83,6 +88,13 @@ function Page() {
     </li>`,
   );
   const refusal = html`<p class="notice failed" role="alert">${login.failure?.message}</p>`;
+  // A view redirects after a request, and must not undo a navigation that has happened since.
+  const redirect = (target) => {
+    if (location.hash === at.hash) {
+      location.replace(target);
+    }
+  };
+  const dialog = bulk && html`<${BulkDialog} key=${bulk} ...${{ bulk, onBulk }} />`;
   // The view's key makes it drop everything that it loaded for another user.
   return html`<header>
       <strong>Pinfold</strong>
@@ -91,10 +103,12 @@ function Page() {
     </header>
     <main>
       ${login.failure && refusal} ${View !== Jobs && View !== Start && html`<h1>${title}</h1>`}
-      <div><${View} key=${`${user?.user}`} path=${at.path} query=${at.query} /></div>
-    </main>`;
+      <div><${View} key=${`${user?.user}`} ...${{ ...at, redirect, onBulk }} /></div>
+    </main>
+    <div>${dialog}</div>`;
 }
 
 ignoreRepeatedPresses();
 keepFocus();
+guardDrafts();
 render(html`<${Page} />`, document.body);

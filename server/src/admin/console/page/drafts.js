@@ -22,3 +22,8 @@ export function useDraft(name) {
 }
 
 export const discardDrafts = () => drafts.clear();
+
+/** Makes the browser ask before a reload or a closed tab discards a draft. */
+export function guardDrafts() {
+  addEventListener("beforeunload", (event) => drafts.size > 0 && event.preventDefault());
+}

@@ -17,6 +17,17 @@ function editableText({ data, stat }) {
   }
 }
 
+/** A hook that returns the drafts of a znode's data and of its new child, with their setters. */
+function useDrafts(path) {
+  const [data, setData] = useDraft(`data of ${path}`);
+  const [newChild, setChild] = useDraft(`child of ${path}`);
+  const discardAll = () => {
+    setData(null);
+    setChild(null);
+  };
+  return { data, setData, newChild, setChild, discardAll };
+}
+
 function DataForm({ znode, draft, setDraft, isBusy, submit }) {
   const { path, stat } = znode;
   const text = draft?.text ?? editableText(znode);
@@ -26,7 +37,7 @@ function DataForm({ znode, draft, setDraft, isBusy, submit }) {
       ${" "}<code>pinfold set</code>.
     </p>`;
   }
-  // A draft keeps the zxid that it was based on, so it cannot overwrite a later change.
+  // A draft keeps the zxid that it was based on, so **Set** cannot overwrite a later change.
   const mzxid = draft?.mzxid ?? stat.mzxid;
   const isStale = mzxid !== stat.mzxid && !isBusy;
   const onInput = (event) => setDraft({ text: event.target.value, mzxid });
@@ -35,7 +46,12 @@ function DataForm({ znode, draft, setDraft, isBusy, submit }) {
     setDraft(null);
     return "The data was set.";
   });
-  const warning = html`<p role="alert">The znode has changed since you began to edit it.</p>`;
+  const warning = html`<p role="alert">
+    The znode has changed since you began to edit it. Its current data is shown above.
+  </p>`;
+  const overwrite = html`<button type="button" class="danger" onClick=${onSubmit}>
+    Overwrite
+  </button>${" "}`;
   const discard = () => setDraft(null);
   return html`<form onSubmit=${onSubmit}>
     <label>
@@ -43,13 +59,17 @@ function DataForm({ znode, draft, setDraft, isBusy, submit }) {
     </label>
     <div>${isStale && warning}</div>
     <button disabled=${!draft || isStale} aria-disabled=${isBusy}>Set</button>${" "}
+    <span>${isStale && overwrite}</span>
     <button type="button" disabled=${!draft} onClick=${discard}>Discard edits</button>
   </form>`;
 }
 
 function ChildForm({ path, draft, setDraft, isBusy, submit }) {
   const { name, data } = { name: "", data: "", ...draft };
-  const edit = (field) => (event) => setDraft({ name, data, [field]: event.target.value });
+  const edit = (field) => (event) => {
+    const edited = { name, data, [field]: event.target.value };
+    setDraft(edited.name || edited.data ? edited : null);
+  };
   const onSubmit = submit(async () => {
     await write([{ op: "create", path: child(path, name), data: encoded(data) }]);
     setDraft(null);
@@ -67,11 +87,27 @@ function ChildForm({ path, draft, setDraft, isBusy, submit }) {
   </form>`;
 }
 
+/** Shows the drafts of a znode that has been deleted, or that the user may no longer edit. */
+export function UnsavedDrafts({ path }) {
+  const { data, newChild, discardAll } = useDrafts(path);
+  if (!data && !newChild) {
+    return null;
+  }
+  const field = (label, text, rows) =>
+    html`<label>${label} <textarea rows=${rows} value=${text} readonly></textarea></label>`;
+  return html`<section class="card" aria-label="Unsaved edits">
+    <h2>Unsaved edits of ${path}</h2>
+    <p>The znode cannot be edited now. Copy what you need before you discard the edits.</p>
+    ${data && field("New data", data.text, 6)}
+    ${newChild && [field("Child name", newChild.name, 1), field("Child data", newChild.data, 2)]}
+    <button onClick=${discardAll}>Discard edits</button>
+  </section>`;
+}
+
 /** Calls `onDeleted` before the page finds the deleted znode missing. */
 export function Editor({ znode, onDeleted }) {
   const { path, stat } = znode;
-  const [data, setData] = useDraft(`data of ${path}`);
-  const [newChild, setChild] = useDraft(`child of ${path}`);
+  const { data, setData, newChild, setChild, discardAll } = useDrafts(path);
   const [isOpen, setOpen] = useState(Boolean(data ?? newChild));
   const [{ success, failure }, setOutcome] = useState({});
   const [isBusy, runAlone] = useBusy();
@@ -89,8 +125,7 @@ export function Editor({ znode, onDeleted }) {
   };
   const onDelete = submit(async () => {
     await send("write", [{ op: "delete", path, version: stat.version }]);
-    setData(null);
-    setChild(null);
+    discardAll();
     onDeleted();
     void reloadAll();
   });

@@ -1,6 +1,12 @@
 // Keeps the keyboard's focus near an element that is removed or disabled while it has the focus.
 // The browser would otherwise drop the focus, and a user would have to find the place again.
 
+/** The element that has the focus only because another one has lost it. */
+let successor = null;
+
+/** Returns `true` if the page has moved the focus to `element`, and the user has not. */
+export const hasInheritedFocus = (element) => element === successor;
+
 const isUsable = (element) => element.isConnected && !element.disabled;
 
 /** Describes where `element` is, because it forgets its ancestors when it is removed. */
@@ -37,6 +43,7 @@ export function keepFocus() {
   let place = null;
   const remember = () => {
     const element = document.activeElement;
+    successor = element === successor ? successor : null;
     place = element === document.body ? null : placeOf(element);
   };
   addEventListener("focusin", remember);
@@ -44,7 +51,8 @@ export function keepFocus() {
   addEventListener("pointerup", remember);
   const restore = () => {
     if (place && !isUsable(place.element)) {
-      focus(successorOf(place));
+      successor = successorOf(place);
+      focus(successor);
       remember();
     }
   };

@@ -3,9 +3,16 @@
 // An action often puts another control under the pointer or the focus, such as **Continue** in the
 // place of **Stop**. The user has not chosen that control.
 
+import { hasInheritedFocus } from "./focus.js";
 import { useRef, useState } from "./preact.js";
 
-/** Drops the second click of a double click, and the repetitions of a key that is held down. */
+/** The time within which two presses of a key count as a double click. */
+const DOUBLE_PRESS_MS = 500;
+
+/**
+ * Drops the second click of a double click, the second of two quick presses of a button with Enter
+ * or Space, and the repetitions of a key that is held down.
+ */
 export function ignoreRepeatedPresses() {
   const drop = (event) => {
     event.preventDefault();
@@ -20,6 +27,19 @@ export function ignoreRepeatedPresses() {
       drop(event);
     }
   };
+  let pressed = null;
+  const onKeyboardClick = (event) => {
+    const { target, detail, timeStamp } = event;
+    if (detail > 0 || !target.matches("button:focus")) {
+      return;
+    }
+    const isSoon = pressed !== null && timeStamp - pressed.timeStamp < DOUBLE_PRESS_MS;
+    if (isSoon && (target === pressed.target || hasInheritedFocus(target))) {
+      drop(event);
+    } else {
+      pressed = { target, timeStamp };
+    }
+  };
   const onKey = (event) => {
     const isPress = event.key === "Enter" && !event.target.matches("textarea");
     if (event.repeat && (isPress || event.key === "Escape")) {
@@ -28,6 +48,7 @@ export function ignoreRepeatedPresses() {
   };
   addEventListener("mousedown", onMouse, true);
   addEventListener("click", onMouse, true);
+  addEventListener("click", onKeyboardClick, true);
   addEventListener("keydown", onKey, true);
 }
 

@@ -46,7 +46,7 @@ export function Start(at) {
       const isEmpty = await isServerEmpty(control.signal).catch(() => false);
       const { queues } = await get("queues", {}, control.signal);
       if (queues.length > 0) {
-        location.replace(queueLink(queues.length === 1 ? queues[0].summary.path : ""));
+        at.redirect(queueLink(queues.length === 1 ? queues[0].summary.path : ""));
       } else {
         setView(isEmpty ? "empty" : "znodes");
       }
@@ -54,7 +54,7 @@ export function Start(at) {
     // The znodes explain an error, such as an outage.
     decide().catch(() => setView("znodes"));
     return () => control.abort();
-  }, [view]);
+  }, [view, at.hash]);
   if (view === "empty") {
     return html`<${FirstSteps} onData=${() => setView("undecided")} />`;
   }

@@ -1,7 +1,7 @@
 // The tree view, which shows each znode's data, Stat, ACL and watcher count.
 
 import { bytes, child, currentUser, get, link, text, useLive } from "./api.js";
-import { Editor } from "./editor.js";
+import { Editor, UnsavedDrafts } from "./editor.js";
 import { count, date, duration, plural, size } from "./format.js";
 import { indent, jsonError } from "./json.js";
 import { Loaded } from "./parts.js";
@@ -128,7 +128,9 @@ function Znode({ path, ...rest }) {
   const state = useLive((signal) => get("znode", { path }, signal), []);
   const below = useLive((signal) => get("children", { path }, signal), []).value;
   const draw = (value) => html`<${Details} ...${{ value, below, ...rest }} />`;
-  return html`<${Loaded} state=${state} draw=${draw} />`;
+  const hasNoEditor = state.value ? !currentUser()?.may_write : state.error;
+  return html`<${Loaded} state=${state} draw=${draw} />
+    <div>${hasNoEditor && html`<${UnsavedDrafts} path=${path} />`}</div>`;
 }
 
 export function Tree(at) {
@@ -139,7 +141,7 @@ export function Tree(at) {
   const onDeleted = () => {
     const parent = path.slice(0, path.lastIndexOf("/")) || "/";
     setDeleted({ path, parent });
-    location.replace(link("tree", parent));
+    at.redirect(link("tree", parent));
   };
   const notice = deleted && html`<p class="notice done">${deleted.path} was deleted.</p>`;
   const znode = html`<${Znode} key=${path} ...${{ path, form, setForm, onDeleted }} />`;

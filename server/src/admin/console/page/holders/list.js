@@ -9,7 +9,7 @@ import { Partitioner } from "./items.js";
 
 const NO_RECIPES =
   "No election, lock, semaphore, group or partitioner is in use. " +
-  "If ACLs protect yours, log in first.";
+  "The list omits those that ACLs hide from you.";
 /** How long the filter waits for the next key, because a search reads all ephemeral znodes. */
 const TYPING_MS = 250;
 

@@ -5,8 +5,8 @@ import { plural } from "../format.js";
 import { Dialog } from "../parts.js";
 import { html, useState } from "../preact.js";
 import { useBusy } from "../presses.js";
-import { Dependents, listDependents } from "./dependents.js";
 import { jobLink } from "./place.js";
+import { hasRelated, listRelated, Related } from "./related.js";
 import { UNFINISHED, UNSTARTED } from "./words.js";
 
 /** The actions on jobs, with the states to which each applies. A `warning` must be confirmed. */
@@ -15,7 +15,9 @@ export const JOB_ACTIONS = {
     title: "Retry",
     past: "retried",
     states: ["failed", "cancelled"],
-    effect: "The jobs start again at their first attempt. Finished work is not repeated.",
+    effect:
+      "The jobs start again at their first attempt. Finished work is not repeated, and a job " +
+      "that has never started keeps its due time.",
   },
   run_now: {
     title: "Run now",
@@ -71,57 +73,72 @@ export function WriteButton({ text, label, isDanger, isDisabled, isBusy, onPress
   >${text}</button>`;
 }
 
-function Confirmation({ question, warning, request, onConfirm, onClose }) {
-  const { path, action, tasks: ids } = request;
-  const { value, error } = useOnce((signal) => listDependents({ path, action, ids }, signal));
+function Confirmation({ question, warning, effect, subject, onConfirm, onClose }) {
+  const { value, error } = useOnce((signal) => listRelated(subject, signal));
+  const kind = warning ? "primary danger" : "primary";
   return html`<${Dialog} title=${`${question}?`} onClose=${onClose}>
-    <p>${warning}</p>
-    <${Dependents} ids=${value} />
+    <p>${warning ?? effect}</p>
+    <${Related} related=${value} />
     <${Errors} messages=${error ? [error.message] : []} />
     <div class="row">
       <button onClick=${onClose}>Go back</button>
-      <button class="primary danger" disabled=${!value} onClick=${onConfirm}>Confirm</button>
+      <button class=${kind} disabled=${!value} onClick=${onConfirm}>Confirm</button>
     </div>
   <//>`;
 }
 
-/** A button that sends `request`, and passes the response or the error to `onResult`. */
-export function ActionButton({ text, label, request, onResult, warning, isDisabled }) {
+/**
+ * A button that sends `request`, and passes the response or the error to `onResult`. `subject` has
+ * the `path`, the `action` and the `ids` of the jobs that the request changes, if any. The button
+ * asks first if it has a `warning`, or if other jobs are affected.
+ */
+export function ActionButton(button) {
+  const { text, label, request, subject, warning, effect, isDisabled, onResult } = button;
   const [isBusy, runAlone] = useBusy();
   // The request that is being confirmed. It must not change while the page updates itself.
   const [pending, setPending] = useState(null);
-  const send = (body) => {
+  const send = async (body) => onResult(await perform(body));
+  const onPress = async () => {
+    // After an error, the dialog shows it and tries again.
+    if (warning || (subject && (await listRelated(subject).then(hasRelated, () => true)))) {
+      setPending({ request, subject, question: label ?? text });
+    } else {
+      await send(request);
+    }
+  };
+  const onConfirm = () => {
     setPending(null);
-    void runAlone(async () => onResult(await perform(body)));
+    void runAlone(() => send(pending.request));
   };
   const confirmation = () => html`<${Confirmation}
-    ...${{ ...pending, warning }}
-    onConfirm=${() => send(pending.request)}
+    ...${{ ...pending, warning, effect, onConfirm }}
     onClose=${() => setPending(null)}
   />`;
   return html`<span><${WriteButton}
       ...${{ text, label, isDisabled, isBusy }}
       isDanger=${Boolean(warning)}
-      onPress=${() => (warning ? setPending({ request, question: label ?? text }) : send(request))}
+      onPress=${() => runAlone(onPress)}
     />${pending && confirmation()}</span>`;
 }
 
 /** A button that applies `action` to the jobs with the given IDs, if they are still in `states`. */
 export function JobAction({ path, action, ids, states, text, object, onResult }) {
-  const { title, warning } = JOB_ACTIONS[action];
+  const { title, warning, effect } = JOB_ACTIONS[action];
   return html`<${ActionButton}
     text=${text ?? title}
     label=${text ?? `${title} ${object}`}
     request=${{ path, action, tasks: ids, selection: { filter: { state: states.join() } } }}
-    ...${{ warning, onResult }}
+    subject=${{ path, action, ids }}
+    ...${{ warning, effect, onResult }}
   />`;
 }
 
-/** Describes how many jobs an action has changed and skipped. */
-export function describeCounts(action, changed, skipped) {
+/** Describes how many selected jobs an action has changed and skipped, and how many others. */
+export function describeCounts(action, { changed, related, skipped }) {
   const jobs = (number) => `${plural(number, "job")} ${number === 1 ? "was" : "were"}`;
+  const others = related > 0 ? ` That includes ${plural(related, "related job")}.` : "";
   const rest = skipped > 0 ? ` ${jobs(skipped)} skipped, having changed in the meantime.` : "";
-  return `${jobs(changed)} ${JOB_ACTIONS[action].past}.${rest}`;
+  return `${jobs(changed + related)} ${JOB_ACTIONS[action].past}.${others}${rest}`;
 }
 
 export function Errors({ messages }) {
@@ -133,16 +150,16 @@ export function Errors({ messages }) {
   return html`<div>${shown.map(notice)}</div>`;
 }
 
-function describeSuccess({ request, outcomes, skipped, new_task: created }) {
+function describeSuccess({ request, outcomes, related = [], skipped, new_task: created }) {
   const action = request.action === "retry_workflow" ? "retry" : request.action;
   const changed = outcomes?.filter((outcome) => !outcome.error) ?? [];
-  if (changed.length === 1 && !skipped) {
+  if (changed.length === 1 && related.length === 0 && !skipped) {
     const [{ task: id }] = changed;
     const { past } = JOB_ACTIONS[action];
     return html`${past === "deleted" ? id : jobLink(request.path, id)} was ${past}.`;
   }
-  if (changed.length > 0 || skipped > 0) {
-    return describeCounts(action, changed.length, skipped);
+  if (changed.length > 0 || related.length > 0 || skipped > 0) {
+    return describeCounts(action, { changed: changed.length, related: related.length, skipped });
   }
   if (action === "cancel_workflow") {
     return "The workflow was cancelled.";

@@ -20,7 +20,10 @@ export const failureRows = (path, { failures, now }) =>
     }),
   );
 
-/** Renders the type of an error in bold, followed by the latest message. */
+/**
+ * Renders the latest message of an error as it is stored, so that a search for it finds its jobs.
+ * The error's type is bold, and has a line of its own unless the message begins with it.
+ */
 function describeError({
   path,
   filter: { error },
@@ -29,10 +32,11 @@ function describeError({
   is_mixed: isMixed,
 }) {
   const type = Object.hasOwn(CAUSES, error) ? CAUSES[error] : error;
-  const message = text.startsWith(`${error}:`) ? text.slice(error.length + 1) : text;
-  return html`<a class="error" href=${queueLink(path, { job })} title=${text}>
-    <strong>${type}</strong> <span>${message === type ? "" : message}</span>
-  </a>${isMixed && html`<small>and other messages</small>`}`;
+  const hasType = text === "" || text === type || text.startsWith(`${type}:`);
+  const message = hasType ? html`<strong>${type}</strong>${text.slice(type.length)}` : text;
+  return html`${!hasType && html`<strong class="tint failed">${type}</strong>`}
+    <a class="error" href=${queueLink(path, { job })} title=${text}>${message}</a>
+    ${isMixed && html`<small>and other messages</small>`}`;
 }
 
 function actions({ path, filter, counts }, controls, { onBulk, onResult }) {

@@ -172,9 +172,9 @@ async function completeId(path, number, signal) {
 }
 
 /** Leads from the end of an ID, such as `12` for `t-0000000012`, to the page of its job. */
-export function JobByNumber({ path, id: number }) {
+export function JobByNumber({ path, id: number, handlers: { redirect } }) {
   const state = useOnce(async (signal) => {
-    location.replace(queueLink(path, { job: await completeId(path, number, signal) }));
+    redirect(queueLink(path, { job: await completeId(path, number, signal) }));
   });
   return html`<div class="title"><${Trail} path=${path} /><h1>t-${number}</h1></div>
     <${Loaded} state=${state} />`;

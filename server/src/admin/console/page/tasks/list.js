@@ -13,6 +13,9 @@ import { changedLink, describeFilter, filterOf, jobLink, Pager, pageStart } from
 import { STATES, stateBadge, taskName, UNSTARTED } from "./words.js";
 
 const PAGE_SIZE = 50;
+const CUT_ARGUMENTS =
+  " A job that is done keeps only the first 256 bytes of its arguments, and none if it is " +
+  "unnamed or binary.";
 /** The parameters that the link beside each condition of a filter removes. */
 const PARAMETERS = {
   Task: { task: null },
@@ -48,15 +51,17 @@ const COLUMNS = {
 /** Loads one page. The server ends a search after 10,000 jobs, so this can take several calls. */
 async function loadPage(parameters, signal, showPartial) {
   const jobs = [];
+  let hasCutArguments = false;
   for (let { after } = parameters; ; ) {
     const page = await get("jobs", { ...parameters, after }, signal);
     const now = page.now_ms;
     jobs.push(...page.jobs);
+    hasCutArguments ||= page.has_cut_arguments;
     if (jobs.length > PAGE_SIZE) {
       return { jobs: jobs.slice(0, PAGE_SIZE), next: jobs[PAGE_SIZE - 1].id, now };
     }
     if (jobs.length === PAGE_SIZE || page.next === null) {
-      return { jobs, next: page.next, now };
+      return { jobs, next: page.next, now, hasCutArguments };
     }
     showPartial({ jobs: [...jobs], now, isSearching: true });
     after = page.next;
@@ -161,7 +166,8 @@ function JobTable({ at, tab, filter, overview, taskNames, handlers }) {
   ];
   const heads = [checkbox("Select all on this page", ids), "Job", "Task", "Arguments"];
   const kind = `${parameters.after ? "more " : ""}${tab === "all" ? "" : `${tab} `}`;
-  const empty = `No ${kind}jobs${Object.keys(filter).length > 0 ? " match" : ""}.`;
+  const note = state.value?.hasCutArguments ? CUT_ARGUMENTS : "";
+  const empty = `No ${kind}jobs${Object.keys(filter).length > 0 ? " match" : ""}.${note}`;
   const draw = ({ next, now, isSearching }) => html`<div class="stacked"><${Table}
       label="Jobs"
       heads=${[...heads, ...Object.keys(COLUMNS[tab])]}

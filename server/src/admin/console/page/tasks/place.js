@@ -16,7 +16,9 @@ export const filterOf = ({ query }) =>
   );
 
 /** Returns the conditions of a filter, by their titles. */
-export function describeFilter({ state, task, error, message, search, in: scope }) {
+export function describeFilter(filter) {
+  const { state, task, error, search, in: scope } = filter;
+  const message = filter.exact_message ?? filter.message;
   const title = { key: "Key", arguments: "Arguments contain", error: "Error contains" }[scope];
   const conditions = {
     State: state?.replaceAll(",", ", "),

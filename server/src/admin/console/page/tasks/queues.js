@@ -1,12 +1,11 @@
 // The entry point of the job pages, and the list of all queues.
 
 import { get, useLive } from "../api.js";
-import { count } from "../format.js";
+import { count, plural } from "../format.js";
 import { Loaded, Table } from "../parts.js";
 import { html, useEffect, useState } from "../preact.js";
 import { Report } from "./actions.js";
 import { Activity, chartMinutes } from "./activity.js";
-import { BulkDialog } from "./bulk.js";
 import { counter, loadNotDone } from "./counts.js";
 import { Failures, failureRows } from "./failures.js";
 import { Job, JobByNumber } from "./job.js";
@@ -50,7 +49,8 @@ function QueueTables({ queues, handlers }) {
       queueStatus(summary, counts.waiting),
       ...Object.keys(STATES).map(cell),
       html`<a class="count" href=${queueLink(path, { tab: "workers" })}
-        aria-label=${`${count(workers)} workers in ${path}`}>${count(workers)}</a>`,
+        data-unit=${workers === 1 ? "worker" : "workers"}
+        aria-label=${`${plural(workers, "worker")} in ${path}`}>${count(workers)}</a>`,
     ];
   };
   const rows = [...byPath].flatMap(([path, overview]) => failureRows(path, overview));
@@ -96,19 +96,17 @@ const JOB_PAGES = {
   workflow_of: WorkflowSearch,
 };
 
-export function Jobs({ path, query }) {
-  // The dialog and the report live here, because an action can remove the row that started it.
+export function Jobs({ path, query, redirect, onBulk }) {
+  // The report lives here, because an action can remove the row that started it.
   const [result, onResult] = useState(null);
-  const [bulk, onBulk] = useState(null);
   useEffect(() => onResult(null), [path, `${query}`]);
   const name = path && Object.keys(JOB_PAGES).find((it) => query.get(it));
   const id = name ? query.get(name) : "";
   const Page = name ? JOB_PAGES[name] : path ? Queue : QueueList;
   const [at, handlers] = [
     { path, query },
-    { onResult, onBulk },
+    { onResult, onBulk, redirect },
   ];
   return html`<div><${Page} key=${`${path} ${id}`} ...${{ at, path, id, result, handlers }} /></div>
-    <${Report} result=${result} onDismiss=${() => onResult(null)} />
-    <div>${bulk && html`<${BulkDialog} bulk=${bulk} onClose=${() => onBulk(null)} />`}</div>`;
+    <${Report} result=${result} onDismiss=${() => onResult(null)} />`;
 }

@@ -9,7 +9,15 @@ import { argumentPreview } from "./data.js";
 import { Pager, pageStart } from "./place.js";
 import { taskName } from "./words.js";
 
-const HEADS = ["Schedule", "Timing", "Task", "Arguments", "Last run", "Next run", "Actions"];
+const HEADS = [
+  "Schedule",
+  "Timing",
+  "Task",
+  "Arguments",
+  "Last scheduled run",
+  "Next run",
+  "Actions",
+];
 
 function timing({ every_ms: every, cron, zone, skips_overlap: skipsOverlap }) {
   const rule = every ? `every ${duration(every)}` : html`<code>${cron}</code> ${zone}`;

@@ -1,20 +1,28 @@
 // The page of a workflow, which is a job together with everything that it waits for.
 
 import { get, useLive, useOnce } from "../api.js";
-import { count, plural, relative } from "../format.js";
+import { count, duration, plural, relative } from "../format.js";
 import { LoginHint } from "../login.js";
 import { Dialog, Loaded, Table } from "../parts.js";
 import { html, useState } from "../preact.js";
-import { ActionButton, perform, WriteButton } from "./actions.js";
+import { ActionButton, Errors, perform, WriteButton } from "./actions.js";
 import { StateBar, StateTiles, total } from "./counts.js";
-import { argumentCell, attempts, detailCell } from "./data.js";
+import { argumentCell, attempts, detailCell, runTime } from "./data.js";
 import { jobLink, queueLink, Trail } from "./place.js";
+import { mergePreviews, Related } from "./related.js";
 import { CAUSES, STATES, stateBadge, taskName, UNFINISHED } from "./words.js";
 
 function RetryDialog({ path, workflow: { root, counts }, onResult, onClose }) {
   const { failed = 0, cancelled = 0 } = counts;
   const [isIncluded, setIncluded] = useState(root.job_state === "cancelled");
   const size = failed + (isIncluded ? cancelled : 0);
+  const state = isIncluded ? "failed,cancelled" : "failed";
+  const loadRelated = async (signal) => {
+    const preview = await get("retry-preview", { path, workflow: root.id, state }, signal);
+    return { state, related: mergePreviews([], [preview]) };
+  };
+  const { value, error } = useLive(loadRelated, [state], { isOnce: true });
+  const related = value?.state === state ? value.related : undefined;
   const confirm = async () => {
     onClose();
     const action = "retry_workflow";
@@ -28,9 +36,11 @@ function RetryDialog({ path, workflow: { root, counts }, onResult, onClose }) {
   return html`<${Dialog} title=${`Retry ${plural(size, "job")}?`} onClose=${onClose}>
     <p>The workflow continues where it has failed. Jobs that are done do not run again.</p>
     <div>${cancelled > 0 && choice}</div>
+    <${Related} related=${related} />
+    <${Errors} messages=${error ? [error.message] : []} />
     <div class="row">
       <button onClick=${onClose}>Go back</button>
-      <button class="primary" disabled=${size === 0} onClick=${confirm}>Confirm</button>
+      <button class="primary" disabled=${size === 0 || !related} onClick=${confirm}>Confirm</button>
     </div>
   <//>`;
 }
@@ -39,6 +49,8 @@ function Actions({ path, workflow, onResult }) {
   const [isRetrying, setRetrying] = useState(false);
   const { root, counts } = workflow;
   const unfinished = total(counts, UNFINISHED);
+  // Only the last job's dependents fail, because a job that another one needs continues.
+  const ids = UNFINISHED.includes(root.job_state) ? [root.id] : [];
   const onClose = () => setRetrying(false);
   const warning =
     `This cancels up to ${plural(unfinished, "unfinished job")}. ` +
@@ -52,6 +64,7 @@ function Actions({ path, workflow, onResult }) {
     <${ActionButton}
       text="Cancel workflow"
       request=${{ path, action: "cancel_workflow", job: root.id }}
+      subject=${{ path, action: "cancel", ids }}
       isDisabled=${unfinished === 0}
       ...${{ warning, onResult }}
     />
@@ -70,6 +83,10 @@ function FirstFailure({ path, job, now }) {
   </section>`;
 }
 
+/** Returns how long a job's last attempt has run, unless the job waits for its next one. */
+const elapsed = (job, now) =>
+  job.job_state === "running" && job.started_ms ? duration(now - job.started_ms) : runTime(job);
+
 function Step({ path, step: { task, counts, jobs }, hasCause, now }) {
   // The step starts open if it needs attention. After that, only the user folds it.
   const [isOpen, setOpen] = useState(hasCause || counts.running > 0);
@@ -78,6 +95,7 @@ function Step({ path, step: { task, counts, jobs }, hasCause, now }) {
     stateBadge(job.job_state),
     argumentCell(job),
     detailCell(job, now),
+    elapsed(job, now),
     attempts(job),
   ];
   const states = Object.keys(STATES).filter((state) => counts[state]);
@@ -92,7 +110,7 @@ function Step({ path, step: { task, counts, jobs }, hasCause, now }) {
     </summary>
     <${Table}
       label=${`Jobs of ${task}`}
-      heads=${["Job", "State", "Arguments", "Details", "#Attempt"]}
+      heads=${["Job", "State", "Arguments", "Details", "#Duration", "#Attempt"]}
       rows=${jobs.map(row)}
       keys=${jobs.map(({ id }) => id)}
     />
@@ -137,11 +155,11 @@ export function Workflow({ path, id, handlers: { onResult } }) {
 }
 
 /** Leads from any job to the page of its workflow, or offers a choice if it is in several. */
-export function WorkflowSearch({ path, id }) {
+export function WorkflowSearch({ path, id, handlers: { redirect } }) {
   const linkTo = (root) => queueLink(path, { workflow: root.id });
   const state = useOnce(async (signal) => {
     const found = await get("workflows", { path, id }, signal);
-    return found.roots.length === 1 ? location.replace(linkTo(found.roots[0])) : found;
+    return found.roots.length === 1 ? redirect(linkTo(found.roots[0])) : found;
   });
   const row = (root) => [
     html`<a class="id" href=${linkTo(root)}>${root.id}</a>`,
