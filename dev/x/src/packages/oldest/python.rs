@@ -30,6 +30,8 @@ const NEED_LATER_RELEASES: &[&str] = &[
     "app/test_deployment.py::test_old_caller_reads_a_result_with_a_new_field[OldStrictModel]",
     // Pydantic reads a field with only a `serialization_alias` by its name since 2.11.
     "app/test_json_form.py::test_value_keeps_its_type_as_argument_and_result[dict[str, Customer",
+    // Pydantic 2.0 cannot write a UUID in an untyped field.
+    "app/test_losses.py::test_uuid_in_an_untyped_field_arrives",
     // Pydantic 2.0 reads a union of models as the first member that fits, so `submit` refuses some
     // of the generated values.
     "app/test_round_trip.py::test_arguments_and_results_arrive_unchanged",
@@ -45,6 +47,7 @@ const NEED_LATER_RELEASES: &[&str] = &[
 const INTEGRATION_TESTS: &[&str] = &[
     "tests/app/test_deployment.py",
     "tests/app/test_json_form.py",
+    "tests/app/test_losses.py",
     "tests/app/test_opentelemetry.py",
     "tests/app/test_outputs.py",
     "tests/app/test_round_trip.py",

@@ -6,7 +6,7 @@ import dataclasses
 from typing import Any
 
 from ..job_info import JobFailure
-from .labels import load_labelled
+from .label_text import load_labelled
 from .values import TYPE_MARK, MismatchError, contains, decode_payload
 
 _TYPE = "pinfold.JobFailure"
