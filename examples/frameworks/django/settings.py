@@ -1,7 +1,7 @@
 # settings.py
 import os
 
-INSTALLED_APPS = ["shop", "shipping"]
+INSTALLED_APPS = ["pinfold.django", "shop", "shipping"]
 DATABASES = {
     "default": {
         "ENGINE": "django.db.backends.postgresql",

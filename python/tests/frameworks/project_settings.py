@@ -30,6 +30,7 @@ DATABASES["mysql"] = {
 DATABASES["sqlite"] = {"ENGINE": "django.db.backends.sqlite3", "NAME": os.environ["SQLITE_FILE"]}
 if django.VERSION >= (5, 1):
     DATABASES["sqlite"]["OPTIONS"] = {"transaction_mode": "IMMEDIATE"}
-INSTALLED_APPS += ["pinfold.django"]
-if PINFOLD_OUTBOX := "OUTBOX_ROOT" in os.environ:
+if "OUTBOX_ROOT" in os.environ:
     TASKS["default"]["OPTIONS"]["root"] = os.environ["OUTBOX_ROOT"]
+else:
+    PINFOLD_OUTBOX = False

@@ -29,6 +29,11 @@ def drain(items: set[int]):
     return count
 
 
+@task
+def sum_keys(entries: dict[int, str]) -> int:
+    return sum(entries)
+
+
 @task(queue_name="mail")
 def mail():
     return "sent"

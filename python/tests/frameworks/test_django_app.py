@@ -5,6 +5,7 @@ from contextlib import closing
 
 import django
 import pytest
+from django.conf import settings
 from django.core.management import call_command
 from django.db import connections, transaction
 from django.test import TestCase, override_settings
@@ -65,6 +66,19 @@ def test_only_committed_transactions_give_jobs(app, alias, has_outbox, until):
         submit_on_commit(note, "autocommit")
         until(lambda: count_rows(alias, app) == 0)
     assert sorted(job.args[0] for job in app.jobs()) == ["atomic", "autocommit"]
+
+
+@pytest.mark.parametrize("is_set_up", [False, True])
+def test_installed_outbox_serves_an_app_that_is_set_up(app, is_set_up, until):
+    with override_settings():
+        del settings.PINFOLD_OUTBOX
+        if is_set_up:
+            pinfold.django.setup(app)
+        with transaction.atomic():
+            submit_on_commit(app.remote("note"))
+            assert (count_rows("default", app), app.jobs()) == (int(is_set_up), [])
+        until(lambda: count_rows("default", app) == 0)
+    assert len(app.jobs()) == 1
 
 
 @pytest.mark.parametrize("has_outbox", [False, True])
@@ -130,7 +144,7 @@ def test_manual_commit_raises_after_storing_its_other_jobs(app, refused_task):
 
 def test_pinfold_work_finds_the_tasks_and_relays_the_outbox(work, until):
     Order.objects.all().delete()
-    with override_settings(PINFOLD_OUTBOX=True), closing(pinfold.App(shipping.app.root)) as caller:
+    with override_settings(PINFOLD_OUTBOX=None), closing(pinfold.App(shipping.app.root)) as caller:
         pinfold.django.setup(caller)
         with transaction.atomic():
             submit_on_commit(caller.remote(shipping.ship.name), Order.objects.create().pk)

@@ -27,7 +27,7 @@ from pinfold.django import submit_on_commit
 from pinfold.testing import eager, recording
 
 Until = Callable[[Callable[[], object]], Any]
-Configure = Callable[[object], pinfold.App]
+Configure = Callable[..., pinfold.App]
 
 _numbers = itertools.count()
 
@@ -47,10 +47,10 @@ def configure() -> Iterator[Configure]:
     overrides: list[Any] = []
     apps: list[pinfold.App] = []
 
-    def configure(value: object) -> pinfold.App:
+    def configure(value: object, **others: object) -> pinfold.App:
         backend = settings.TASKS["default"] | {"OPTIONS": {"root": f"/rows-{next(_numbers)}"}}
         changed = settings.TASKS | {"default": backend}
-        overrides.append(override_settings(PINFOLD_OUTBOX=value, TASKS=changed))
+        overrides.append(override_settings(PINFOLD_OUTBOX=value, TASKS=changed, **others))
         overrides[-1].enable()
         apps.append(default_task_backend.app)
         return apps[-1]
@@ -121,6 +121,14 @@ def test_result_follows_the_row_and_then_the_job(
     with app.worker():
         until(lambda: kept.refresh() or kept.is_finished)
     assert kept.return_value == [[1], {"name": "x"}]
+
+
+def test_keys_arrive_as_they_were_enqueued(configure: Configure, until: Until) -> None:
+    app = configure(None)
+    result = tasks.sum_keys.enqueue({7: "a", 8: "b"})
+    with app.worker():
+        until(lambda: result.refresh() or result.is_finished)
+    assert result.return_value == 15
 
 
 def test_result_of_an_unusable_row_has_failed(configure: Configure) -> None:
@@ -227,14 +235,38 @@ def test_coroutine_can_enqueue(alias: str, configure: Configure, until: Until) -
         until(lambda: result.refresh() or result.is_finished)
 
 
-def test_pinfold_work_relays_the_example(configure: Configure, work: Any, until: Until) -> None:
-    app = configure(True)
+def test_example_uses_the_outbox_without_a_setting(
+    configure: Configure, work: Any, until: Until
+) -> None:
+    app = configure(None)
     with transaction.atomic():
         id = place_order()
+        savepoint = connection.savepoint()
+        tasks.echo.enqueue("rolled back by hand")
+        connection.savepoint_rollback(savepoint)
         app.close()
+    assert count_rows("default", app) == 1
     with work("pinfold.django:app", OUTBOX_ROOT=app.root):
         until(lambda: charge.get_result(id).is_finished)
     assert Order.objects.latest("pk").is_paid
+
+
+class WithoutPinfold:
+    def allow_migrate(self, _alias: str, label: str, **_: object) -> bool:
+        return label != "pinfold"
+
+
+@pytest.mark.parametrize(
+    "changes", [{"INSTALLED_APPS": ["shop"]}, {"DATABASE_ROUTERS": [WithoutPinfold()]}]
+)
+def test_project_without_the_table_stores_its_jobs_after_the_commit(
+    configure: Configure, changes: dict[str, Any]
+) -> None:
+    app = configure(None, **changes)
+    with transaction.atomic():
+        tasks.echo.enqueue()
+        assert count_rows("default", app) == 0
+    assert len(app.jobs()) == 1
 
 
 @DATABASES

@@ -61,8 +61,8 @@ _lock = threading.Lock()
 class Backend(BaseTaskBackend):
     """Stores Django's tasks in a Pinfold queue.
 
-    Inside a transaction, ``enqueue`` stores the job only when the transaction commits. With the
-    setting ``PINFOLD_OUTBOX``, the job commits together with the transaction.
+    Inside a transaction, ``enqueue`` stores the job only when the transaction commits. If
+    ``pinfold.django`` is installed, the job commits together with the transaction.
 
     ``OPTIONS`` takes the arguments of :class:`pinfold.App`, and also:
 
@@ -172,7 +172,7 @@ class Backend(BaseTaskBackend):
             with submission:
                 complete(task._send(self.app._endpoint.submit_blocking, calls, submission))
 
-        after_commit(task.name, store)
+        after_commit(task, store)
 
     @contextmanager
     def _announcing(self, result: AnyResult) -> Iterator[None]:

@@ -24,7 +24,7 @@ def setup(app: App) -> None:
 
     Sets Django up if necessary, so the calling module can import models afterwards. A worker then
     imports the ``tasks`` module of each installed application, and replaces broken and expired
-    database connections before each job. With the setting ``PINFOLD_OUTBOX``, it also relays the
+    database connections before each job. If ``pinfold.django`` is installed, it also relays the
     rows of the outbox.
     """
     ensure_django()

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import Any
 
-from django.db import migrations, router
+from django.db import migrations
 from django.db.migrations.operations.base import Operation
 
 from pinfold._native import OutboxTable
+from pinfold.django._outbox import can_have_outbox
 
 _TABLE = "pinfold_outbox"
 
@@ -22,7 +23,7 @@ class CreateOutbox(Operation):
         self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any
     ) -> None:
         """Creates the table."""
-        if _is_wanted(app_label, connection := schema_editor.connection):
+        if can_have_outbox(connection := schema_editor.connection):
             schema_editor.execute(
                 OutboxTable("/", _TABLE, connection.vendor, "format").schema, None
             )
@@ -31,17 +32,12 @@ class CreateOutbox(Operation):
         self, app_label: str, schema_editor: Any, from_state: Any, to_state: Any
     ) -> None:
         """Drops the table, together with the jobs that it still holds."""
-        if _is_wanted(app_label, schema_editor.connection):
+        if can_have_outbox(schema_editor.connection):
             schema_editor.execute(f"DROP TABLE {schema_editor.quote_name(_TABLE)}", None)
 
     def describe(self) -> str:
         """Returns the text that ``sqlmigrate`` and ``migrate --plan`` print."""
         return f"Create the table {_TABLE}"
-
-
-def _is_wanted(app_label: str, connection: Any) -> bool:
-    is_supported = connection.vendor in ("postgresql", "sqlite", "mysql")
-    return is_supported and router.allow_migrate(connection.alias, app_label)
 
 
 class Migration(migrations.Migration):
