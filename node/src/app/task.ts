@@ -49,7 +49,8 @@ export interface RemoteTask<Args extends unknown[] = unknown[], Result = unknown
    *
    * In a transaction of better-sqlite3, it inserts the row during the call, and throws any error.
    *
-   * A pool of node-postgres causes INVALID_ARGUMENT, and a missing table causes INVALID_STATE.
+   * A pool causes INVALID_ARGUMENT if it comes from node-postgres, or if `App.outbox` has received
+   * it and it is not in a transaction of PostgreSQL. A missing table causes INVALID_STATE.
    */
   submitIn(client: SqlClient, ...args: Args): Promise<void>;
   /**

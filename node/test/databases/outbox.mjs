@@ -328,6 +328,53 @@ describe("any database", () => {
   });
 });
 
+/** Each library opens its `pool`, and passes `work` the client of a `transaction`. */
+const LIBRARIES = {
+  async TypeORM() {
+    const { DataSource } = require("typeorm");
+    const pool = await new DataSource({ type: "postgres" }).initialize();
+    return { pool, transaction: (work) => pool.transaction(work), close: () => pool.destroy() };
+  },
+  async "pg-promise"() {
+    const pool = require("pg-promise")()({});
+    return { pool, transaction: (work) => pool.tx(work), close: () => pool.$pool.end() };
+  },
+  async "typeorm-transactional"() {
+    const library = require("typeorm-transactional");
+    library.initializeTransactionalContext({ storageDriver: library.StorageDriver.AUTO });
+    const { pool, close } = await LIBRARIES.TypeORM();
+    library.addTransactionalDataSource(pool);
+    // The pool itself joins the transaction of its caller.
+    return { pool, transaction: (work) => library.runInTransaction(() => work(pool)), close };
+  },
+};
+
+for (const [name, open] of Object.entries(LIBRARIES)) {
+  test(`with ${name}, only a committed transaction gives a job`, async (t) => {
+    const [app, { pool, transaction, close }] = [new App("/shop", { hosts }), await open()];
+    t.after(() => app.close().then(close));
+    const outbox = app.outbox(pool, { table: `public.out"box ${process.pid} ${++count}` });
+    const send = app.remote("send");
+    const missing = failing("INVALID_STATE", { message: /call outbox\.createTable\(\)/ });
+    await assert.rejects(
+      transaction((client) => send.submitIn(client, "early")),
+      missing,
+    );
+    await outbox.createTable();
+
+    const refusal = failing("INVALID_ARGUMENT", { message: /cannot use a pool/ });
+    await assert.rejects(send.submitIn(pool, "outside"), refusal);
+    const fail = async (client) => {
+      await send.submitIn(client, "rolled back");
+      throw new Error("out of stock");
+    };
+    await assert.rejects(transaction(fail), /out of stock/);
+    assert.equal((await outbox.stats()).rows, 0);
+    await transaction((client) => send.submitIn(client, "committed"));
+    assert.equal((await outbox.stats()).rows, 1);
+  });
+}
+
 async function freePort() {
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");

@@ -11,9 +11,11 @@ import {
 } from "../../native";
 import {
   checkClient,
+  describeError,
   dialectOf,
   execute,
   hasMethod,
+  isInPostgresTransaction,
   isInSqliteTransaction,
   isolated,
   isPool,
@@ -123,12 +125,7 @@ export class Outboxes {
       const message = `the App ${this.#root} has no outbox; call app.outbox(database) first`;
       throw new PinfoldError("INVALID_STATE", message);
     }
-    if (isPool(client)) {
-      throw argument.invalid(
-        "submitIn cannot use a pool, because the job would commit even if your transaction rolls " +
-          "back; pass the client from pool.connect() that runs the transaction",
-      );
-    }
+    if (isPool(client)) throw poolRefusal();
   }
 
   /**
@@ -139,7 +136,14 @@ export class Outboxes {
     const first = this.all[0] as Database;
     const insertIn = (dialect: SqlDialect): unknown => {
       const table = first.tables[dialect];
-      return explained(table, client, unwrap(table.insert(submission, this.#maxRequest)));
+      const statement = unwrap(table.insert(submission, this.#maxRequest));
+      if (dialect !== "postgresql" || !this.#mayBePool(client)) {
+        return explained(table, () => execute(client, statement));
+      }
+      return explained(table, async () => {
+        if (!(await isInPostgresTransaction(client, first.name))) throw poolRefusal();
+        return execute(client, statement);
+      });
     };
     const isUniform = this.all.every((it) => it.dialect === first.dialect);
     const dialect = dialectOf(client) ?? (isUniform ? first.dialect : undefined);
@@ -149,6 +153,14 @@ export class Outboxes {
       return insertIn(found);
     });
   }
+
+  /**
+   * Returns whether `client` is an outbox's own database, from an unknown driver. That is usually a
+   * pool, but a library such as typeorm-transactional makes it join the current transaction.
+   */
+  #mayBePool(client: SqlClient): boolean {
+    return dialectOf(client) === undefined && this.all.some((it) => it.client === client);
+  }
 }
 
 /** @internal The database of one outbox, as its relay reaches it. */
@@ -157,25 +169,25 @@ export class Database {
   readonly name: string;
   readonly tables: Tables;
   dialect: SqlDialect | undefined;
-  readonly #client: SqlClient;
+  readonly client: SqlClient;
   #isRelayed = false;
 
   constructor(name: string, client: SqlClient, tables: Tables, dialect: SqlDialect | undefined) {
     this.name = name;
     this.tables = tables;
     this.dialect = dialect;
-    this.#client = client;
+    this.client = client;
   }
 
   /** Runs a statement, and resolves to its answer. */
   async run(
     statement: (table: NativeOutboxTable) => NativeStatement,
-    client: SqlClient = this.#client,
+    client: SqlClient = this.client,
   ): Promise<string> {
-    this.dialect ??= await probeDialect(this.#client);
+    this.dialect ??= await probeDialect(this.client);
     const table = this.tables[this.dialect];
     const prepared = statement(table);
-    return toAnswer(prepared, await explained(table, client, prepared));
+    return toAnswer(prepared, await explained(table, () => execute(client, prepared)));
   }
 
   /** Answers a request of the relay. It never rejects. */
@@ -190,7 +202,7 @@ export class Database {
         timer = setTimeout(() => reject(error()), limitMs + CANCEL_MS).unref();
       });
       const prelude = this.tables.postgresql.prelude(limitMs);
-      const client = isolated(this.#client, prelude, limitMs + CANCEL_MS);
+      const client = isolated(this.client, prelude, limitMs + CANCEL_MS);
       const answer = this.run((table) => unwrap(table.statement(request)), client);
       return await Promise.race([answer, abandoned]);
     } catch (error) {
@@ -205,8 +217,8 @@ export class Database {
    * relay lists before such a wait and reads after it has therefore been committed.
    */
   async #waitForCommit(): Promise<void> {
-    this.dialect ??= await probeDialect(this.#client);
-    while (this.dialect === "sqlite" && (await isInSqliteTransaction(this.#client))) {
+    this.dialect ??= await probeDialect(this.client);
+    while (this.dialect === "sqlite" && (await isInSqliteTransaction(this.client))) {
       await new Promise((resolve) => setTimeout(resolve, TRANSACTION_POLL_MS).unref());
     }
   }
@@ -218,7 +230,7 @@ export class Database {
   #survivePoolErrors(): void {
     if (this.#isRelayed) return;
     this.#isRelayed = true;
-    if (hasMethod(this.#client, "on")) Object(this.#client).on("error", () => {});
+    if (hasMethod(this.client, "on")) Object(this.client).on("error", () => {});
   }
 }
 
@@ -232,18 +244,22 @@ function describeTables(root: string, name: string): Tables {
   }
 }
 
-/** Runs a statement like `execute`, and adds the remedy to the error for a missing table. */
-function explained(
-  table: NativeOutboxTable,
-  client: SqlClient,
-  statement: NativeStatement,
-): unknown {
+function poolRefusal(): Error {
+  return argument.invalid(
+    "submitIn cannot use a pool, because the job would commit even if your transaction rolls " +
+      "back; pass the client that runs the transaction, such as that of pool.connect(), or use " +
+      "submit outside a transaction",
+  );
+}
+
+/** Calls `run`, and adds the remedy to the error for a missing table. */
+function explained(table: NativeOutboxTable, run: () => unknown): unknown {
   const rethrow = (cause: unknown): never => {
-    const message = table.explain(`${Object(cause).code} ${argument.reason(cause)}`);
+    const message = table.explain(describeError(cause));
     throw message === null ? cause : new PinfoldError("INVALID_STATE", message, {}, { cause });
   };
   try {
-    const result = execute(client, statement);
+    const result = run();
     return hasMethod(result, "then") ? Promise.resolve(result).catch(rethrow) : result;
   } catch (error) {
     return rethrow(error);
