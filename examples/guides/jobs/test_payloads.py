@@ -16,7 +16,7 @@ TIMEOUT = 60
 
 @pytest.fixture
 def scans(
-    pinfold_worker: Callable[[pinfold.App], None], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    pinfold_worker: Callable[[pinfold.App], object], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> Any:
     monkeypatch.setenv("PAYLOAD_DIR", str(tmp_path))
     module = importlib.reload(importlib.import_module("payloads"))

@@ -9,6 +9,7 @@ import pytest
 
 from . import testing
 from ._app.app import App
+from ._app.local_worker import LocalWorker
 from ._client.environment import redirected
 from .client import Client
 from .server import Server
@@ -36,22 +37,24 @@ def pinfold_client(pinfold_server: Server) -> Iterator[Client]:
 
 
 @pytest.fixture
-def pinfold_worker(pinfold_server: Server) -> Iterator[Callable[[App], None]]:
+def pinfold_worker(pinfold_server: Server) -> Iterator[Callable[[App], LocalWorker]]:
     """Provides a function that runs an application's tasks in this process during the test.
 
     After ``pinfold_worker(app)``, the application uses ``pinfold_server`` instead of its own hosts
-    and credentials.
+    and credentials. The function returns the worker.
     """
 
     def redirect(app: App, hosts: str | None) -> None:
         app.close()
         app._connection.test_hosts = hosts
 
-    def start(app: App) -> None:
+    def start(app: App) -> LocalWorker:
         if app._connection.test_hosts != pinfold_server.address:
             cleanup.callback(redirect, app, app._connection.test_hosts)
             redirect(app, pinfold_server.address)
-        cleanup.callback(app.worker().start().stop, 0)
+        worker = app.worker().start()
+        cleanup.callback(worker.stop, 0)
+        return worker
 
     with ExitStack() as cleanup:
         yield start

@@ -58,7 +58,7 @@ def eventually(read: Callable[[], T]) -> T:
     return value
 
 
-def test_fixture_runs_an_application(pinfold_worker: Callable[[pinfold.App], None]) -> None:
+def test_fixture_runs_an_application(pinfold_worker: Callable[[pinfold.App], object]) -> None:
     pinfold_worker(sample_tasks.app)
     job = sample_tasks.double_twice.submit(Price(Decimal("1.5")))
     assert job.result() == sample_tasks.double_twice.job(job.id).result(0) == Price(Decimal(6))
