@@ -31,7 +31,10 @@ export interface FixtureOptions {
 
 /** The fixture of `withApp`. */
 export interface AppFixture extends Fixture {
-  /** The worker that runs the App's tasks inside the test's process. */
+  /**
+   * The worker that runs the App's tasks inside the test's process. An App without tasks has none,
+   * and reading this property then throws.
+   */
   readonly worker: AppWorker;
 }
 
@@ -142,7 +145,16 @@ export function withApp(
       connection.override = undefined;
     });
     await closed;
-    await test({ ...fixture, worker: await app.worker({ concurrency: given.concurrency }) });
+    if (app.manifest({ mayBeEmpty: true }).definitions.length > 0) {
+      await test({ ...fixture, worker: await app.worker({ concurrency: given.concurrency }) });
+      return;
+    }
+    await test({
+      ...fixture,
+      get worker(): AppWorker {
+        throw app.noTasksError();
+      },
+    });
   }, given);
 }
 

@@ -26,6 +26,18 @@ impl NativeJobHandle {
     pub fn is_unchecked(&self) -> bool {
         self.inner.is_unchecked()
     }
+
+    /// Returns a handle for one loop over the counts of the job's workflow.
+    #[napi]
+    pub fn follow(&self) -> NativeJobHandle {
+        NativeJobHandle { inner: self.inner.follow() }
+    }
+
+    /// Removes the watches of such a loop.
+    #[napi]
+    pub fn stop_following(&self) {
+        self.inner.stop_following();
+    }
 }
 
 /// Rejects a malformed ID of a job.

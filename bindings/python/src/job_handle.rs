@@ -31,6 +31,14 @@ impl JobHandle {
     fn is_unchecked(&self) -> bool {
         self.0.is_unchecked()
     }
+
+    fn follow(&self) -> JobHandle {
+        JobHandle(self.0.follow())
+    }
+
+    fn stop_following(&self) {
+        self.0.stop_following();
+    }
 }
 
 /// Raises `ValueError` if the name of a task is empty or too long.

@@ -157,7 +157,8 @@ export interface AppWorker {
 
 const CONCURRENCY = 8;
 const [PAGE, MAX_PAGE] = [100, 1_000];
-const QUERY_NAMES = { state: 1, task: 1, after: 1, limit: 1, newestFirst: 1, signal: 1 };
+const PAGE_NAMES = { after: 1, limit: 1, newestFirst: 1 };
+const QUERY_NAMES = { ...PAGE_NAMES, state: 1, task: 1, workflow: 1, signal: 1 };
 const { renewSession: _renewSession, ...CLIENT_NAMES } = CLIENT_DEFAULTS;
 const RETENTION_NAMES = { keepResultsMs: 1, keepFailedMs: 1, maxResults: 1, maxReceipts: 1 };
 const APP_NAMES = {
@@ -366,11 +367,19 @@ export class App {
    * examines.
    */
   async jobs(query?: JobQuery): Promise<JobInfo[]> {
-    const { signal, ...filter } = argument.options("query", query, QUERY_NAMES);
+    const { signal, workflow, ...filter } = argument.options("query", query, QUERY_NAMES);
     const [page, conversions] = [this.#toPage(filter), this.#conversions];
     const decode = (value: NativeValue): JobInfo[] =>
       (value[1] as NativeValue[]).map((job) => toJobInfo(job[1] as string, job[2], conversions));
-    return this.connection.endpoint.request("app_jobs", page, decode, { signal });
+    if (workflow instanceof Job) {
+      workflow.checkOrigin("query.workflow", this.connection);
+      await workflow.checkTask({ signal });
+    } else if (workflow !== undefined && typeof workflow !== "string") {
+      throw argument.invalid("query.workflow must be a job or its ID");
+    }
+    const id = workflow instanceof Job ? workflow.id : workflow;
+    const args = [...page, id === undefined ? "" : checkId(id)];
+    return this.connection.endpoint.request("app_jobs", args, decode, { signal });
   }
 
   /**
@@ -538,13 +547,16 @@ export class App {
     return this.close();
   }
 
+  /** @internal Returns the error for a worker of an App that has no tasks. */
+  noTasksError(): PinfoldError {
+    const message = `the App ${this.root} has no tasks; define them with app.task(name, handler)`;
+    return new PinfoldError("INVALID_STATE", message);
+  }
+
   /** @internal Returns what a worker needs. Throws if there is no task, unless `mayBeEmpty`. */
   manifest({ mayBeEmpty = false } = {}): Manifest {
     const definitions = [...this.#definitions.values()];
-    if (definitions.length === 0 && !mayBeEmpty) {
-      const message = `the App ${this.root} has no tasks; define them with app.task(name, handler)`;
-      throw new PinfoldError("INVALID_STATE", message);
-    }
+    if (definitions.length === 0 && !mayBeEmpty) throw this.noTasksError();
     const settings = { retention: this.#retention, abilities: this.#abilities };
     // This is no copy, because a lifespan may still declare an outbox.
     const outboxes = this.#outboxes.all;

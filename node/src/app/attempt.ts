@@ -79,7 +79,7 @@ class Call {
     const fail = (error: unknown): void =>
       finish(this.#invalid ?? failureOf(error, retryOn, scope.source));
     // A handler that has seen the abort may have left work undone.
-    const succeed = (): void => finish(scope.hasSeenAbort ? STOPPED : this.#outcome);
+    const succeed = (): void => finish(scope.hasSeenAbort ? stopped(this.#outcome) : this.#outcome);
     const accept = (result: unknown): void => {
       let checked: Promise<unknown> | undefined;
       try {
@@ -137,6 +137,12 @@ class Call {
     if (typeof this.#outcome === "string") return undefined;
     return sourceOf(result)?.job.checkTask(undefined);
   }
+}
+
+/** Returns the outcome of a stopped handler. The core may have to cancel a returned output. */
+function stopped(outcome: AttemptOutcome): Ending {
+  const task = typeof outcome === "string" ? undefined : outcome.task;
+  return task === undefined ? STOPPED : { ...STOPPED, task };
 }
 
 /** Returns the outcome of a handler or a middleware that has thrown `error`. */

@@ -3,6 +3,7 @@
 import type { NativeValue } from "../native";
 import type { WaitOptions } from "../recipes/hold";
 import type { DeadLetter } from "../vocabulary";
+import type { Job } from "./job";
 import type { Conversions } from "./serializer";
 import { decodeCall, decodePayload } from "./values";
 
@@ -77,6 +78,11 @@ export interface JobQuery extends WaitOptions {
   readonly state?: JobState | undefined;
   /** Selects the jobs of this task, or of the task with this name. Default: all tasks. */
   readonly task?: string | { readonly name: string } | undefined;
+  /**
+   * Selects this job, or the job with this ID, and the others that `Job.workflow` counts. Each page
+   * reads all of them. If the job does not exist, the call rejects with NO_NODE.
+   */
+  readonly workflow?: Job<unknown> | string | undefined;
   /** The ID of the last job on the previous page. */
   readonly after?: string | undefined;
   /** The size of the page, at most 1,000. Default: 100. */
@@ -85,7 +91,7 @@ export interface JobQuery extends WaitOptions {
   readonly newestFirst?: boolean | undefined;
 }
 
-/** @internal The arguments of `app_jobs` after the root. */
+/** @internal The arguments of `app_jobs` between the root and the workflow. */
 export type Page = [state: string, names: string[], after: string, limit: number, newest: boolean];
 
 /** @internal Converts the counts that the core returns. */

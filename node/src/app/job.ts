@@ -187,11 +187,33 @@ export class Job<Result = unknown> {
    * Resolves to the number of jobs in each state, over this job and everything that it depends on.
    * Rejects with NO_NODE if the job does not exist or has expired.
    *
-   * This reads each job of the workflow, and does not count those that have been deleted.
+   * With `submitOnce`, that includes the jobs that a handler has submitted, until it returns. This
+   * reads each job of the workflow, and does not count those that have been deleted.
    */
   async workflow(options?: WaitOptions): Promise<WorkflowCounts> {
     const [, description] = await this.#request("workflow", fields, options);
     return JSON.parse(description as string);
+  }
+
+  /**
+   * Yields the counts of `workflow` at once, and then whenever they differ, at most five times a
+   * second. Ends after the first value in which this job has finished. A job that is done stays
+   * counted after its result is deleted.
+   *
+   * The loop keeps a watch on each job that is not done, and reads only those that change.
+   */
+  async *watchWorkflow(options?: WaitOptions): AsyncGenerator<WorkflowCounts, void, undefined> {
+    const handle = (this.#handle ?? handleOf(this.id, [])).follow();
+    try {
+      for (;;) {
+        const next = this.#connection.request("job_next_counts", [handle], fields, options);
+        const [, description] = await next;
+        if (description === null) return;
+        yield JSON.parse(description as string);
+      }
+    } finally {
+      handle.stopFollowing();
+    }
   }
 
   /**
@@ -201,6 +223,14 @@ export class Job<Result = unknown> {
    * Cancelling a workflow reads all waiting jobs of the App. It works on a job that has already
    * failed, so an interrupted call can be repeated. It does not consider failed jobs, so it also
    * cancels a part that a failed job would need after a retry. Retry that part too.
+   *
+   * With `submitOnce`, it also cancels the jobs of a handler that still runs or has failed, whose
+   * further submits then reject with CLAIM_LOST. That spares a job that is `detached` or debounced,
+   * or that the handler has only found by its key. Without `submitOnce`, a handler's jobs are only
+   * cancelled once it returns their output.
+   *
+   * The other jobs give up their keys, so that a later submit runs them again. A job keeps its key
+   * if its last attempt had started, or if it is an input of this job and this job keeps one.
    */
   cancel(options: CancelOptions): Promise<boolean>;
   /** Cancels the job like `cancel(options)`, and stores `reason` with it. */
@@ -219,7 +249,8 @@ export class Job<Result = unknown> {
    * Runs a failed or cancelled job again, with the same ID and all of its attempts.
    *
    * Finished work is not repeated. If the job failed because of other jobs, those are retried,
-   * unless they were cancelled. The jobs that failed because of a retried one wait for it again.
+   * unless they were cancelled. The jobs that failed because of a retried one wait for it again. A
+   * job that has never started keeps its due time.
    *
    * Resolves to `false` if the job is unfinished or done. It also does so, with a warning, if the
    * job needs a cancelled job, or if an unfinished job has its key or blocks its schedule.

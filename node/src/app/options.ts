@@ -68,6 +68,12 @@ export interface JobOptions<Args extends unknown[] = unknown[]>
     | { readonly name: string; readonly submit: (failure: JobFailure) => unknown }
     | string
     | undefined;
+  /**
+   * Whether the job continues if a workflow that it belongs to is cancelled. A handler with
+   * `submitOnce` can also submit it after such a cancellation. Use it for an audit record, a
+   * cleanup or a refund. Default: `false`.
+   */
+  readonly detached?: boolean | undefined;
   /** The key that `maxRunning` and `maxStarts` apply to. Default: the name of the task. */
   readonly limitKey?: TaskKey<Args> | undefined;
   /**
@@ -83,7 +89,8 @@ export interface CallOptions<Args extends unknown[] = unknown[]> extends JobOpti
   readonly signal?: AbortSignal | undefined;
 }
 
-const { name: _name, startToCloseMs: TIME_LIMIT, ...SHARED_OPTIONS } = SUBMIT_OPTIONS;
+const { name: _name, startToCloseMs: TIME_LIMIT, ...QUEUE_OPTIONS } = SUBMIT_OPTIONS;
+const SHARED_OPTIONS = { ...QUEUE_OPTIONS, detached: { kind: "Bool", isNullable: false } as const };
 const JOB_OPTIONS = { ...SHARED_OPTIONS, timeLimitMs: TIME_LIMIT, submitTimeoutMs: TIME_LIMIT };
 
 /** The name in the API table of each option that is stored with a job. */

@@ -3,7 +3,7 @@
 use pinfold_client as core;
 use pinfold_recipes::internal::inspect::{JobQuery, PageRange};
 use pinfold_recipes::internal::{JobStore, ScheduleInfo, parse_job_id};
-use pinfold_recipes::{ScheduleDefinition, from_json};
+use pinfold_recipes::{JobId, ScheduleDefinition, from_json};
 
 use super::job::view;
 use super::{described, description};
@@ -12,7 +12,7 @@ use crate::recipe::not_implemented;
 use crate::{Error, Value};
 
 pub(crate) enum AppVerb {
-    Jobs(Box<JobQuery>, PageRange),
+    Jobs { query: Box<JobQuery>, range: PageRange, workflow: Option<JobId> },
     Counts,
     Find { key: String },
     Pause,
@@ -25,7 +25,11 @@ pub(crate) enum AppVerb {
 impl AppVerb {
     pub(super) fn parse(verb: &str, call: &mut RecipeCall) -> Result<AppVerb, Error> {
         Ok(match verb {
-            "jobs" => AppVerb::Jobs(Box::new(query(call)?), range(call)?),
+            "jobs" => AppVerb::Jobs {
+                query: Box::new(query(call)?),
+                range: range(call)?,
+                workflow: optional_job(call, "workflow")?,
+            },
             "counts" => AppVerb::Counts,
             "find" => AppVerb::Find { key: call.text("key")? },
             "pause" => AppVerb::Pause,
@@ -39,8 +43,13 @@ impl AppVerb {
 
     pub(super) async fn run(self, store: &mut JobStore<'_>) -> Result<Value, core::Error> {
         match self {
-            AppVerb::Jobs(query, range) => Ok(Value::Records(
-                store.jobs(&query, &range).await?.into_iter().map(view).collect(),
+            AppVerb::Jobs { query, range, workflow } => Ok(Value::Records(
+                store
+                    .jobs(&query, workflow.as_ref(), &range)
+                    .await?
+                    .into_iter()
+                    .map(view)
+                    .collect(),
             )),
             AppVerb::Counts => Ok(Value::Record(description(&store.counts().await?))),
             AppVerb::Find { key } => Ok(match store.find(&key).await? {
@@ -68,10 +77,14 @@ fn query(call: &mut RecipeCall) -> Result<JobQuery, Error> {
 }
 
 fn range(call: &mut RecipeCall) -> Result<PageRange, Error> {
-    let after = call.text("after")?;
     Ok(PageRange {
-        after: (!after.is_empty()).then(|| parse_job_id(&after)).transpose()?,
+        after: optional_job(call, "after")?,
         is_descending: call.boolean("newest_first")?,
         limit: call.u32("limit")?,
     })
+}
+
+fn optional_job(call: &mut RecipeCall, name: &str) -> Result<Option<JobId>, Error> {
+    let id = call.text(name)?;
+    Ok((!id.is_empty()).then(|| parse_job_id(&id)).transpose()?)
 }

@@ -20,6 +20,7 @@ pub(crate) enum JobVerb {
     Status,
     Info,
     Workflow,
+    NextCounts,
     Progress,
     NextProgress { after: String },
     Change(JobChange),
@@ -36,6 +37,7 @@ impl JobVerb {
             "status" => JobVerb::Status,
             "info" => JobVerb::Info,
             "workflow" => JobVerb::Workflow,
+            "next_counts" => JobVerb::NextCounts,
             "progress" => JobVerb::Progress,
             "next_progress" => JobVerb::NextProgress { after: call.text("after")? },
             "cancel" => JobVerb::Change(JobChange::Cancel(call.text("reason")?)),
@@ -62,6 +64,10 @@ impl JobVerb {
             JobVerb::Info => job.view(store).map_ok(view).map_ok(Value::Record).boxed(),
             JobVerb::Workflow => {
                 job.workflow(store).map_ok(|counts| Value::Record(description(&counts))).boxed()
+            }
+            JobVerb::NextCounts => {
+                let record = |counts| Value::Record(description(&counts));
+                job.next_counts(store).map_ok(move |next| next.map_or(Value::Null, record)).boxed()
             }
             JobVerb::Progress => {
                 let record = |data| Value::Record(Record::new([("data", Field::Bytes(data))]));

@@ -84,6 +84,10 @@ pub(crate) enum Failpoint {
     RerunReturnedHandler,
     /// Retries a job without the inputs that have made it fail.
     RetryWithoutCauses,
+    /// Lets a handler continue to submit parts after its workflow has been cancelled.
+    LeaveReceiptsOpen,
+    /// Cancels the jobs that a handler has only found by their keys with its workflow.
+    CancelFoundParts,
     /// Lets a retry revive the cancelled inputs of its job.
     ReviveCancelled,
     /// Lets retention delete the inputs of a failed job.
@@ -178,6 +182,8 @@ pub(crate) fn is_planted(client: &Client, failpoint: Failpoint) -> bool {
         Failpoint::SkipFailureJob => "skip-failure-task",
         Failpoint::RerunReturnedHandler => "rerun-returned-handler",
         Failpoint::RetryWithoutCauses => "retry-without-causes",
+        Failpoint::LeaveReceiptsOpen => "leave-receipts-open",
+        Failpoint::CancelFoundParts => "cancel-found-parts",
         Failpoint::ReviveCancelled => "revive-cancelled",
         Failpoint::DropInputsOfFailed => "drop-inputs-of-failed",
         Failpoint::RetryIgnoresKey => "retry-ignores-key",

@@ -33,6 +33,7 @@ mod builder;
 mod child;
 pub(crate) mod failed_job;
 mod finite;
+mod following;
 pub(crate) mod handle;
 mod handlers;
 pub(crate) mod host;

@@ -48,6 +48,7 @@ pub use workflow::WorkflowView;
 use crate::base::session::invalid_argument;
 use crate::jobs::layout::Layout;
 pub use crate::jobs::manage::retry::report::{RetryReport, retry_and_report};
+pub use crate::jobs::model::hold_up::HoldUp;
 use crate::jobs::model::job::Place;
 pub use crate::jobs::model::selection::JobSelection;
 pub use crate::jobs::model::selection::text::{SearchScope, TextSearch};

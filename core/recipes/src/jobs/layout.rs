@@ -207,6 +207,11 @@ impl Layout {
         JobId::parse(self.strip_parent(path, names::RECEIPTS)?)
     }
 
+    /// Returns the name of the receipt at `path`.
+    pub(crate) fn parse_receipt_path<'a>(&self, path: &'a str) -> Option<&'a str> {
+        self.strip_parent(path, names::RECEIPTS).filter(|name| name.contains('/'))
+    }
+
     pub(crate) fn outbox(&self) -> String {
         self.path(&[names::OUTBOX])
     }

@@ -7,6 +7,7 @@ pub(crate) mod deadlines;
 pub(crate) mod definition;
 pub(crate) mod delays;
 pub(crate) mod error_kind;
+pub(crate) mod hold_up;
 pub(crate) mod isolation;
 pub(crate) mod job;
 pub(crate) mod job_key;

@@ -4,6 +4,7 @@ pub(crate) mod batch;
 mod bulk;
 mod controls;
 mod finished;
+pub(crate) mod follow;
 mod once;
 mod pause;
 pub(crate) mod progress;
@@ -33,7 +34,7 @@ use crate::jobs::claim::claim::Claim;
 use crate::jobs::claim::claimants::Claimants;
 use crate::jobs::layout::identity::generate_id;
 use crate::jobs::layout::{Layout, RecordKind};
-use crate::jobs::manage::cancellation::CancelCall;
+use crate::jobs::manage::cancellation::{CancelCall, Scope};
 use crate::jobs::model::options::TaskOptions;
 use crate::jobs::model::options::key_policy::KeyPolicy;
 use crate::jobs::model::state::JobState;
@@ -191,13 +192,15 @@ impl TaskQueue {
         batch: Vec<(Bytes, TaskOptions)>,
     ) -> Result<Vec<SubmittedJob>, Error> {
         let inner = self.inner();
-        driven(&inner.client, self.clone().submit_in_order(inner.clone(), batch)).await
+        driven(&inner.client, self.clone().submit_in_order(inner.clone(), batch, 0)).await
     }
 
+    /// `receipts_version` only matters for jobs with call receipts.
     async fn submit_in_order(
         self,
         inner: Arc<QueueInner>,
         batch: Vec<(Bytes, TaskOptions)>,
+        receipts_version: i32,
     ) -> Result<Vec<SubmittedJob>, Error> {
         let QueueInner { client, layout, sequencer, latest_step, .. } = &*inner;
         check_distinct_keys(&batch)?;
@@ -235,6 +238,7 @@ impl TaskQueue {
             return Ok(vec![SubmittedJob::found(job)]);
         }
         let submission = submission.with_max_waiting(max_waiting.into()).with_former_keys(renamed);
+        let submission = submission.with_receipts_version(receipts_version);
         let submission = submission.with_undriven_replies(place.is_empty());
         let started = Instant::now();
         let jobs = self.run_submission(submission.with_key_policies(policies)).await?;
@@ -406,7 +410,7 @@ impl TaskQueue {
     /// Returns an error if the session ends or the server rejects a request.
     pub async fn cancel(&self, job: &JobId, reason: &str) -> Result<bool, Error> {
         let QueueInner { client, layout, waiters, .. } = &*self.inner();
-        CancelCall { client, layout, waiters, job, reason }.run().await
+        CancelCall { client, layout, waiters, job, reason, scope: Scope::Job }.run().await
     }
 
     /// Returns a stream of all existing results and dead letters, followed by new ones as they are

@@ -8,6 +8,7 @@ pub(crate) mod headers;
 pub(crate) mod locate;
 pub(crate) mod metrics;
 pub(crate) mod overlap;
+pub(crate) mod receipts;
 pub(crate) mod scan;
 pub(crate) mod status;
 pub(crate) mod succession;

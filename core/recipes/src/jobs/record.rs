@@ -161,6 +161,16 @@ pub(crate) struct StoredOptions {
     /// definition of its task, as `model::definition` describes. If absent, it inherits nothing.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) own: Option<OptionSet>,
+    /// Whether the job continues if the workflow that it belongs to is cancelled.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) detached: bool,
+}
+
+impl StoredOptions {
+    /// Returns `true` if later submissions with the key can share or replace this job's run.
+    pub(crate) fn is_debounced(&self) -> bool {
+        self.debounced.unwrap_or(!self.key.is_empty())
+    }
 }
 
 /// The state that decides when and where a job runs next, and how its assignment counts.
@@ -178,8 +188,8 @@ pub(crate) struct Scheduling {
     /// back.
     #[serde(rename = "delay", skip_serializing_if = "is_default")]
     pub(crate) delay_ms: u64,
-    /// How long the job had been due in an outbox when it was stored, in milliseconds. This counts
-    /// towards the start deadline of its first assignment.
+    /// How long the job had been due when this record was written, in milliseconds: in an outbox,
+    /// or since the end of the job that it follows. This counts towards its next start deadline.
     #[serde(rename = "waited", skip_serializing_if = "is_default")]
     pub(crate) outbox_wait_ms: u64,
     /// Whether the job has a znode under `progress`, which must be deleted when the job finishes.
@@ -270,6 +280,14 @@ pub(crate) struct History {
     /// so that a version check tells the two apart.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) letter_version: u8,
+    /// Whether the job was assigned when it was cancelled with its workflow, so that its handler
+    /// may submit no more parts. This only counts while the job is cancelled.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) with_workflow: bool,
+    /// Whether the job has given up its key and its receipt, because it was cancelled with another
+    /// job's workflow. This only counts while the job is cancelled.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) repeatable: bool,
 }
 
 impl JobHead {

@@ -9,3 +9,4 @@ pub(crate) mod new_dead_letter;
 pub(crate) mod payload;
 pub(crate) mod reclaim;
 pub(crate) mod settlement;
+pub(crate) mod start_deadline;

@@ -111,7 +111,8 @@ class Job(Generic[R_co]):
         """Waits for the job to finish, and returns the task's return value.
 
         Raises :class:`JobFailedError` if the job has failed permanently or was cancelled. After a
-        timeout the job continues, and the error says what the job is waiting for.
+        timeout the job continues, and the error says what the job is waiting for, or which job
+        holds it up.
 
         After a timeout, the call takes up to 0.5 seconds more to find out why the job is
         unfinished.
@@ -147,6 +148,14 @@ class Job(Generic[R_co]):
         failed, so an interrupted call can be repeated. It does not consider failed jobs, so it also
         cancels a part that a failed job would need after a retry. Retry that part too.
 
+        With ``submit_once``, it also cancels the jobs of a handler that still runs or has failed,
+        whose further submits then raise :class:`ClaimLostError`. That spares a job that is
+        ``detached`` or debounced, or that the handler has only found by its key. Without
+        ``submit_once``, a handler's jobs are only cancelled once it returns their output.
+
+        The other jobs give up their keys, so that a later submit runs them again. A job keeps its
+        key if its last attempt had started, or if it is an input of this job, which keeps its own.
+
         :param workflow: Whether to also cancel every unfinished job that only this one needs. The
             method then returns ``True`` if it has cancelled any job.
         """
@@ -165,6 +174,7 @@ class Job(Generic[R_co]):
 
         Finished work is not repeated. If the job failed because of other jobs, those are retried,
         unless they were cancelled. The jobs that failed because of a retried one wait for it again.
+        A job that has never started keeps its due time.
 
         Returns ``False`` if the job is unfinished or done. Also returns ``False``, and logs why, if
         it needs a cancelled job, or if an unfinished job has its key or blocks its schedule.
@@ -208,6 +218,7 @@ class Job(Generic[R_co]):
     def workflow(self, timeout: Duration | None = None) -> WorkflowCounts:
         """Counts this job and all the jobs that it waits for, directly or not, by state.
 
+        With ``submit_once``, that includes the jobs that a handler has submitted, until it returns.
         This reads each job of the workflow, and does not count those that have been deleted.
         """
         return complete(self._workflow(within(self._connection.call_blocking, timeout)))
@@ -215,6 +226,33 @@ class Job(Generic[R_co]):
     async def workflow_async(self, timeout: Duration | None = None) -> WorkflowCounts:
         """Counts the jobs of the workflow. See :meth:`workflow`."""
         return await self._workflow(within(self._connection.call_async, timeout))
+
+    def watch_workflow(self, timeout: Duration | None = None) -> Iterator[WorkflowCounts]:
+        """Yields the counts of :meth:`workflow` at once, and then whenever they differ.
+
+        It yields at most five times a second, and ends after the first value in which this job has
+        finished. A job that is done stays counted after its result is deleted. ``timeout`` limits
+        the whole loop.
+
+        The loop keeps a watch on each job that is not done, and reads only those that change.
+        """
+        call, handle = within(self._connection.call_blocking, timeout), self._follow()
+        try:
+            while counts := complete(self._next_counts(call, handle)):
+                yield counts
+        finally:
+            handle.stop_following()
+
+    async def watch_workflow_async(
+        self, timeout: Duration | None = None
+    ) -> AsyncIterator[WorkflowCounts]:
+        """Yields the counts like :meth:`watch_workflow`, for ``async for``."""
+        call, handle = within(self._connection.call_async, timeout), self._follow()
+        try:
+            while counts := await self._next_counts(call, handle):
+                yield counts
+        finally:
+            handle.stop_following()
 
     def watch_progress(self, timeout: Duration | None = None) -> Iterator[JsonData]:
         """Yields the latest progress report and then each new one, until the job has finished.
@@ -310,6 +348,13 @@ class Job(Generic[R_co]):
     async def _workflow(self, call: TimedCall) -> WorkflowCounts:
         [description] = await in_any_session(call, self._op("workflow"))
         return WorkflowCounts(**json.loads(description))
+
+    def _follow(self) -> JobHandle:
+        return (self._handle or JobHandle(self.id)).follow()
+
+    async def _next_counts(self, call: TimedCall, handle: JobHandle) -> WorkflowCounts | None:
+        reply = await in_any_session(call, Op.recipe("job_next_counts", self._root, handle))
+        return None if reply is None else WorkflowCounts(**json.loads(reply[0]))
 
     async def _change(
         self, call: Call, timeout: Duration | None, verb: str, *arguments: str

@@ -6,9 +6,9 @@ import json
 from typing import TYPE_CHECKING, Any, NamedTuple, get_args
 
 from .._client.duration import Duration
-from .._native import Op
-from .connection import Call, Connection, Endpoint, complete, in_any_session, within
-from .job import check_id
+from .._native import Op, describe_foreign_job
+from .connection import Call, Connection, Endpoint, TimedCall, complete, in_any_session, within
+from .job import Job, check_id
 from .job_info import JobCounts, JobInfo, JobState, to_job_info
 from .task import RemoteTask
 
@@ -27,6 +27,7 @@ class Query(NamedTuple):
     after: str
     limit: int
     newest_first: bool
+    workflow: str = ""
 
 
 class Management:
@@ -41,6 +42,7 @@ class Management:
         state: JobState | None = None,
         task: RemoteTask[..., Any] | str | None = None,
         *,
+        workflow: Job[Any] | str | None = None,
         after: str | None = None,
         limit: int = _PAGE,
         newest_first: bool = False,
@@ -54,18 +56,22 @@ class Management:
 
         :param state: Selects the jobs in this state.
         :param task: Selects the jobs of this task, or of the task with this name.
+        :param workflow: Selects this job, or the job with this ID, and the others that
+            :meth:`Job.workflow` counts. Each page reads all of them. If the job does not exist, the
+            call raises :class:`NoNodeError`.
         :param after: The ID of the last job on the previous page.
         :param limit: The size of the page, at most 1,000.
         :param newest_first: Whether to reverse the order.
         """
         query = _query(state, task, after, limit, newest_first)
-        return complete(self._jobs(self._endpoint.call_blocking, query, timeout))
+        return complete(self._jobs(self._endpoint.call_blocking, query, workflow, timeout))
 
     async def jobs_async(
         self,
         state: JobState | None = None,
         task: RemoteTask[..., Any] | str | None = None,
         *,
+        workflow: Job[Any] | str | None = None,
         after: str | None = None,
         limit: int = _PAGE,
         newest_first: bool = False,
@@ -73,7 +79,7 @@ class Management:
     ) -> list[JobInfo]:
         """Returns a page of jobs. See :meth:`jobs`."""
         query = _query(state, task, after, limit, newest_first)
-        return await self._jobs(self._endpoint.call_async, query, timeout)
+        return await self._jobs(self._endpoint.call_async, query, workflow, timeout)
 
     def counts(self, timeout: Duration | None = None) -> JobCounts:
         """Returns the number of jobs in each state. This reads the unfinished and failed jobs.
@@ -110,8 +116,25 @@ class Management:
     async def _run(self, call: Call, timeout: Duration | None, verb: str, *arguments: Any) -> Any:
         return await in_any_session(within(call, timeout), Op.recipe(verb, self.root, *arguments))
 
-    async def _jobs(self, call: Call, query: Query, timeout: Duration | None) -> list[JobInfo]:
-        return [to_job_info(it) for it in await self._run(call, timeout, "app_jobs", *query)]
+    async def _jobs(
+        self, call: Call, query: Query, workflow: Job[Any] | str | None, timeout: Duration | None
+    ) -> list[JobInfo]:
+        timed_call = within(call, timeout)
+        if workflow is not None:
+            query = query._replace(workflow=await self._own_id(timed_call, workflow))
+        op = Op.recipe("app_jobs", self.root, *query)
+        return [to_job_info(it) for it in await in_any_session(timed_call, op)]
+
+    async def _own_id(self, call: TimedCall, job: object) -> str:
+        """Returns the ID of a job. Rejects a job of another queue, whose ID means nothing here."""
+        if isinstance(job, str):
+            return check_id(job)
+        if not isinstance(job, Job):
+            raise TypeError(f"workflow must be a job or its ID, not {type(job).__name__}")
+        if job._origin != self._endpoint.identify(self.root):
+            raise ValueError(f"workflow: {describe_foreign_job(job.id, job._root, self.root)}")
+        await job._check_task(call)
+        return job.id
 
     async def _counts(self, call: Call, timeout: Duration | None) -> JobCounts:
         [description] = await self._run(call, timeout, "app_counts")

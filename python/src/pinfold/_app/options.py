@@ -82,6 +82,10 @@ class TaskOptions(PlainTaskOptions, total=False):
     it if all attempts in the process have the option, and the thread was started after the
     lifespans.
     """
+    detached: bool | None
+    """Whether the job continues if a workflow that it belongs to is cancelled. A handler with
+    ``submit_once`` can also submit it after such a cancellation. Use it for an audit record, a
+    cleanup or a refund."""
     limit_key: str | Callable[..., object] | None
     """The key that the limits count by, or a function that computes it from the task's arguments.
     The default is the task's name."""
@@ -292,6 +296,7 @@ _OPTIONS: dict[str, tuple[str, Callable[[str, Any], object]]] = {
     "after": ("after", _jobs),
     "on_failure": ("on_failure", _task_name),
     "submit_once": ("submit_once", _flag),
+    "detached": ("detached", _flag),
     "limit_key": ("limit_key", _key),
     "needs": ("needs", _needs),
     "keep_result": ("keep_result_ms", _period),

@@ -26,6 +26,7 @@ from .._app.task import AsyncTask, DefinedTask
 from .._client.waiting import waking_loop
 from .._dispatcher import logger
 from .._native import MemoryQueue, Op
+from .._recipes.tasks.failure import Forward, Stopped, ending_of
 from ._queue import RecordingQueue, now_ms
 
 
@@ -84,6 +85,9 @@ class EagerQueue(RecordingQueue):
                 result = await self._attempt(task, running, payload, may_suspend)
         except (Exception, SystemExit, asyncio.CancelledError) as error:
             if running._is_cancelled:
+                # The core may have to cancel an output that the handler has returned.
+                if isinstance(error, (Forward, Stopped)):
+                    report("worker_settle", token, json.dumps(ending_of(error)))
                 return
             # This cancellation is meant for the caller.
             if may_suspend and isinstance(error, asyncio.CancelledError):

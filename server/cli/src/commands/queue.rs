@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use pinfold_client::Client;
+use pinfold_recipes::internal::inspect::{HoldUp, JobReader, JobState};
 use pinfold_recipes::{
     Cause, DeadLetter, JobId, JobResult, JobStatus, Place, QueueCounts, SubmittedJob, TaskOptions,
     TaskQueue, max_payload,
@@ -20,6 +21,7 @@ mod attempts;
 mod counts;
 mod existence;
 mod failure_details;
+mod jobs;
 mod key_check;
 mod limit;
 mod log;
@@ -67,6 +69,11 @@ pub(crate) enum QueueCommand {
     ///
     /// The command reads every job, result and dead letter of the queue.
     Counts(counts::Counts),
+    /// Prints a line for each job: its ID, state, task, time in that state, worker and arguments.
+    ///
+    /// The jobs are in the order of submission. Long arguments are shortened, and a dash stands for
+    /// an empty column.
+    Jobs(jobs::Jobs),
     /// Prints the ID of the job that has an idempotency key. Exits with status 1 if there is none.
     Find(Find),
     /// Waits for a job to finish and prints its result.
@@ -77,6 +84,10 @@ pub(crate) enum QueueCommand {
     /// For a dead letter, the command also prints the task, the arguments, the error's type and the
     /// stack trace to standard error. With --json, the object has `name`, `error_type` and `trace`
     /// instead.
+    ///
+    /// If a waiting job is delayed or blocked, the command prints that state to standard error,
+    /// with the job that holds up a blocked one. With --json, the object has `state` and
+    /// `held_up_by` instead.
     Status(JobArgs),
     /// Prints job counts, waiting times and processing times.
     Metrics(ReportArgs),
@@ -282,6 +293,7 @@ pub(crate) async fn run(command: &QueueCommand) -> Result<u8, Failure> {
         QueueCommand::Work(work) => worker::work(work).await,
         QueueCommand::Ls(show) => ls(show).await,
         QueueCommand::Counts(args) => counts::run(args).await,
+        QueueCommand::Jobs(args) => jobs::run(args).await,
         QueueCommand::Find(args) => find(args).await,
         QueueCommand::Show(show) => self::show(show).await,
         QueueCommand::Status(args) => status(args).await,
@@ -489,24 +501,47 @@ async fn find(Find { root, key, name, json, session }: &Find) -> Result<u8, Fail
 async fn status(arguments: &JobArgs) -> Result<u8, Failure> {
     let job = parse_job_id(&arguments.job)?;
     with_queue(&arguments.session, &arguments.root, async |queue| {
-        let Some(found) = queue.status(&job).await? else {
-            crate::print_error(format_args!("job {job} does not exist, or its record was deleted"));
-            return Ok(1);
+        let Some((view, hold_up)) = JobReader::job_with_hold_up(&queue, &job).await? else {
+            return Ok(report_missing(&job));
         };
+        let state = view.state;
+        let found = JobStatus::from(view);
         let letter = match found.state {
             Place::Dead => queue.dead_letter(&job).await?,
             _ => None,
         };
-        print(&status_line(&found, letter.as_ref(), arguments.json))?;
-        if let Some(letter) = letter.filter(|_| !arguments.json) {
+        print(&status_line(&found, (state, hold_up.as_ref()), letter.as_ref(), arguments.json))?;
+        if arguments.json {
+            return Ok(0);
+        }
+
+        if let Some(letter) = letter {
             output::print_diagnostic(&failure_details::describe(&letter));
+        }
+        // The line says `waiting` for these states too.
+        if matches!(state, JobState::Delayed | JobState::Blocked) {
+            let describe = |it: HoldUp| it.describe(jobs::short_arguments(&it.job).as_deref());
+            let hold_up = hold_up.map(|it| format!(": {}", escape::line(&describe(it))));
+            let (state, hold_up) = (state.as_str(), hold_up.unwrap_or_default());
+            output::print_diagnostic(&format!("job {job} is {state}{hold_up}\n"));
         }
         Ok(0)
     })
     .await
 }
 
-fn status_line(found: &JobStatus, letter: Option<&DeadLetter>, json: bool) -> String {
+/// Reports that a job does not exist, and returns the exit status for that.
+fn report_missing(job: &JobId) -> u8 {
+    crate::print_error(format_args!("job {job} does not exist, or its record was deleted"));
+    1
+}
+
+fn status_line(
+    found: &JobStatus,
+    (state, hold_up): (JobState, Option<&HoldUp>),
+    letter: Option<&DeadLetter>,
+    json: bool,
+) -> String {
     let JobStatus { job, state: place, attempt, worker, setback, waits_for } = found;
     let place = place.as_str();
     let cause = setback.as_ref().map(|(cause, _)| cause.as_str());
@@ -520,6 +555,8 @@ fn status_line(found: &JobStatus, letter: Option<&DeadLetter>, json: bool) -> St
             "cause": cause,
             "reason": reason,
             "waits_for": waits_for,
+            "state": state,
+            "held_up_by": hold_up.map(|hold_up| jobs::to_json(&hold_up.job)),
         });
         if let Some(letter) = letter {
             failure_details::add_fields(&mut object, letter);

@@ -90,6 +90,11 @@ pub(super) async fn record(
             };
             (outcome, reason, stack, Ok(()))
         }
+        Ending::CancelledWithOutput(reason, output) => {
+            // This only fails if the worker has lost the job, which has then ended too.
+            drop(host.finish(job, HandlerOutcome::StoppedWithOutput(output)).await);
+            ("cancelled", reason, stack, Ok(()))
+        }
     };
 
     let is_lost = recorded.is_err();
@@ -135,7 +140,9 @@ fn describe(host: &HostHandle, job: &Assignment, outcome: &HandlerOutcome) -> Ou
         HandlerOutcome::Failed { failure, trace, .. } => ("failed", &*failure.reason, &**trace),
         HandlerOutcome::Declined { reason, .. } => ("declined", &**reason, ""),
         HandlerOutcome::GivenBack => ("returned", "the handler gave the job back", ""),
-        HandlerOutcome::Stopped => (name_of_stop(host, job), "the handler was stopped", ""),
+        HandlerOutcome::Stopped | HandlerOutcome::StoppedWithOutput(_) => {
+            (name_of_stop(host, job), "the handler was stopped", "")
+        }
     };
     OutcomeReport { outcome: name, reason: reason.to_owned(), trace: trace.to_owned() }
 }

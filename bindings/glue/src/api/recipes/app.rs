@@ -64,7 +64,16 @@ static OPERATIONS: &[Operation] = &[
     },
     Operation {
         name: "job_workflow",
-        doc: "Counts a job and everything that it depends on by state, as a description in JSON.",
+        doc: "Counts the jobs of a job's workflow by state, as a description in JSON.",
+        args: &[ROOT, JOB],
+        result: "record",
+        errors: &["NO_NODE"],
+        ordering: Ordering::Plain,
+    },
+    Operation {
+        name: "job_next_counts",
+        doc: "Waits for new counts like those of `job_workflow`, through a handle that follows its \
+              job. Returns null after the first counts in which the job has finished.",
         args: &[ROOT, JOB],
         result: "record",
         errors: &["NO_NODE"],
@@ -208,9 +217,10 @@ static OPERATIONS: &[Operation] = &[
             arg("after", Kind::Text, "The last job of the previous page, or empty."),
             arg("limit", Kind::U32, "The maximum number of jobs."),
             arg("newest_first", Kind::Bool, "Whether to list the highest ID first."),
+            arg("workflow", Kind::Text, "The job whose workflow to list, or empty for all jobs."),
         ],
         result: "records",
-        errors: &["INVALID_ARGUMENT"],
+        errors: &["INVALID_ARGUMENT", "NO_NODE"],
         ordering: Ordering::Plain,
     },
     Operation {

@@ -1,21 +1,25 @@
 //! The handle of one job. Its rules and its messages are those of the App in every language.
 
+use std::mem::take;
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::{BoxFuture, Either, select};
 use pinfold_client::{Error, ErrorCode, ErrorKind};
+use pinfold_system::internal::lock;
 use tokio::time::{Instant, timeout};
 
 use super::failed_job::FailedJob;
+use super::following::Following;
 use super::store::{JobChange, JobStore, NextReport};
 use crate::base::session::invalid_argument;
-use crate::jobs::inspect::JobView;
+use crate::jobs::inspect::{HoldUp, JobView};
 use crate::jobs::model::workflow::WorkflowCounts;
 use crate::jobs::queue::results::parse_result;
+use crate::jobs::read::status::StateReader;
 use crate::{JobId, JobStatus, Place, TaskQueue};
 
 /// How long to look for the reason why a job has not finished in time.
@@ -32,6 +36,8 @@ pub type JobOutcome = Result<Bytes, Box<FailedJob>>;
 pub struct JobHandle {
     id: JobId,
     task: Option<Arc<ExpectedTask>>,
+    /// The state of [`JobHandle::next_counts`] between its calls, for a handle that follows.
+    following: Option<Arc<Mutex<Following>>>,
 }
 
 #[derive(Debug)]
@@ -58,7 +64,23 @@ impl JobHandle {
     pub fn new(id: JobId, names: Vec<String>) -> JobHandle {
         let task = (!names.is_empty())
             .then(|| Arc::new(ExpectedTask { names, is_confirmed: AtomicBool::new(false) }));
-        JobHandle { id, task }
+        JobHandle { id, task, following: None }
+    }
+
+    /// Returns a handle for one loop over [`JobHandle::next_counts`]. It has watches until it is
+    /// dropped with all of its clones, or until [`JobHandle::stop_following`].
+    #[must_use]
+    pub fn follow(&self) -> JobHandle {
+        JobHandle { following: Some(Arc::default()), ..self.clone() }
+    }
+
+    /// Removes the watches of a handle from [`JobHandle::follow`].
+    pub fn stop_following(&self) {
+        drop(self.take_following());
+    }
+
+    fn take_following(&self) -> Following {
+        self.following.as_ref().map(|state| take(&mut *lock(state))).unwrap_or_default()
     }
 
     /// Returns the ID of the job.
@@ -102,10 +124,28 @@ impl JobHandle {
         store.view(&self.id).await?.ok_or_else(|| store.missing(&self.id))
     }
 
-    /// Counts the job and all the jobs that it waits for, by state.
+    /// Counts the jobs of the job's workflow by state.
     pub async fn workflow(&self, store: &mut JobStore<'_>) -> Result<WorkflowCounts, Error> {
         self.check_task(store).await?;
         store.workflow(&self.id).await?.ok_or_else(|| store.missing(&self.id))
+    }
+
+    /// Returns the counts of the workflow at once, and in each later call as soon as they differ.
+    /// Returns `None` after the first counts in which the job has finished.
+    ///
+    /// The handle must come from [`JobHandle::follow`]. A failed or dropped call restarts it.
+    pub async fn next_counts(
+        &self,
+        store: &mut JobStore<'_>,
+    ) -> Result<Option<WorkflowCounts>, Error> {
+        self.check_in_any_session(store).await?;
+        let mut following = self.take_following();
+        let counts = following.next(store, &self.id).await;
+        let counts = counts.map_err(|error| self.reword(store, error))?;
+        if let Some(state) = &self.following {
+            *lock(state) = following;
+        }
+        Ok(counts)
     }
 
     /// Returns the latest progress report, or `None` if there is none or the job has finished.
@@ -155,24 +195,27 @@ impl JobHandle {
                 return self.wait(store).await;
             };
             let mut state = "its state is unknown, because no server responds".to_owned();
-            if let Some(outcome) = self.wait_for(queue, limit, &mut state).await {
+            let mut hold_up = None;
+            if let Some(outcome) = self.wait_for(queue, limit, &mut state, &mut hold_up).await {
                 return outcome;
             }
+            let state = hold_up.map_or(state, |hold_up| hold_up.describe(None));
             let (id, seconds) = (&self.id, limit.as_secs_f64());
             let message = format!("job {id} did not finish within {seconds} s: {state}");
             Err(Error::new(ErrorKind::Timeout, message))
         })
     }
 
-    /// Waits for at most `limit`, and then explains the job in `state`. Returns `None` if the call
-    /// ends with a timeout.
+    /// Waits for at most `limit`, and then explains the job in `state` and `hold_up`. Returns
+    /// `None` if the call ends with a timeout.
     async fn wait_for(
         &self,
         queue: &TaskQueue,
         limit: Duration,
         state: &mut String,
+        hold_up: &mut Option<HoldUp>,
     ) -> Option<Result<JobOutcome, Error>> {
-        let (mut store, mut second) = (JobStore::Servers(queue), JobStore::Servers(queue));
+        let mut store = JobStore::Servers(queue);
         let total = limit.saturating_add(EXPLANATION_TIMEOUT);
         let began = Instant::now();
         // The wait and the explanation both need the check, so it precedes them.
@@ -187,7 +230,7 @@ impl JobHandle {
         }
         // The wait continues, because a short limit can pass while the result is on its way.
         let overtime = total.saturating_sub(spent).min(EXPLANATION_TIMEOUT);
-        let explain = Box::pin(self.explain(&mut second, state));
+        let explain = Box::pin(self.explain(queue, state, hold_up));
         match timeout(overtime, select(wait, explain)).await.ok()? {
             Either::Left((outcome, _)) => Some(outcome),
             Either::Right((outcome, _)) => outcome,
@@ -210,20 +253,28 @@ impl JobHandle {
         Ok(finished.result.map_err(failure))
     }
 
-    /// Sets `state` to what the job is doing or waiting for. Returns how the call ends, unless it
-    /// ends with a timeout.
+    /// Sets `state` to what the job is doing or waiting for, and `hold_up` if it is blocked.
+    /// Returns how the call ends, unless it ends with a timeout.
     async fn explain(
         &self,
-        store: &mut JobStore<'_>,
+        queue: &TaskQueue,
         state: &mut String,
+        hold_up: &mut Option<HoldUp>,
     ) -> Option<Result<JobOutcome, Error>> {
-        match self.status(store).await {
-            Ok(JobStatus { state: Place::Done | Place::Dead, .. }) => {
+        let mut store = JobStore::Servers(queue);
+        let (client, layout) = queue.session();
+        let reader = StateReader::new(&client, &layout);
+        match reader.describe(&self.id).await {
+            Ok(None) => Some(Err(store.missing(&self.id))),
+            Ok(Some(job)) if job.state.is_finished() => {
                 *state = "it has finished now, but the result did not arrive in time".to_owned();
-                Some(self.wait(store).await)
+                Some(self.wait(&mut store).await)
             }
-            Ok(status) => {
-                *state = describe_unfinished(status);
+            Ok(Some(job)) => {
+                let blocked_by = job.blocked_by;
+                *state = describe_unfinished(job.into());
+                // After an error, the message names the last job that the search has reached.
+                drop(reader.find_hold_up(blocked_by, hold_up).await);
                 None
             }
             Err(error) if error.is(ErrorCode::ConnectionLoss) => None,

@@ -273,7 +273,13 @@ impl Run {
 
     fn conclude(&self, output: Output<Value>) -> Result<HandlerOutcome, AttemptError> {
         if self.cancellation.is_seen() {
-            return Ok(HandlerOutcome::Stopped);
+            let parts = output.into_parts(&self.app).map(|parts| parts.inputs);
+            return Ok(match &parts.unwrap_or_default()[..] {
+                [(pointer, job)] if pointer.is_empty() => {
+                    HandlerOutcome::StoppedWithOutput(job.clone())
+                }
+                _ => HandlerOutcome::Stopped,
+            });
         }
         let name = &self.start.name;
         let invalid =

@@ -221,8 +221,13 @@ impl ChildMessage {
                 return ChildMessage::Done { run, result: text(result), elapsed_us };
             }
             HandlerOutcome::Forwarded(job) => HandlerEnding::Forward { job },
-            HandlerOutcome::GivenBack => HandlerEnding::GiveBack { may_restart: true },
-            HandlerOutcome::Stopped => HandlerEnding::GiveBack { may_restart: false },
+            HandlerOutcome::GivenBack => {
+                HandlerEnding::GiveBack { may_restart: true, output: None }
+            }
+            HandlerOutcome::Stopped => HandlerEnding::GiveBack { may_restart: false, output: None },
+            HandlerOutcome::StoppedWithOutput(job) => {
+                HandlerEnding::GiveBack { may_restart: false, output: Some(job.to_string()) }
+            }
             HandlerOutcome::Failed { failure, trace, error_type, delay } => HandlerEnding::Failed {
                 reason: shorten(failure.reason),
                 trace: Some(shorten(trace)),

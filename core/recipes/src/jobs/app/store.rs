@@ -51,16 +51,34 @@ impl JobStore<'_> {
         }
     }
 
-    /// Returns a page of jobs.
+    /// Returns a page of jobs. With `workflow`, only the jobs of that job's workflow can match, and
+    /// the call returns `NO_NODE` if that job does not exist.
     pub async fn jobs(
         &mut self,
         query: &JobQuery,
+        workflow: Option<&JobId>,
         range: &PageRange,
     ) -> Result<Vec<JobView>, Error> {
-        match self {
-            Self::Servers(queue) => JobReader::open(queue).await?.jobs(query, range).await,
-            Self::Memory(queue, _) => queue.jobs(query, range),
-        }
+        let page = match (&*self, workflow) {
+            (Self::Servers(queue), None) => {
+                return JobReader::open(queue).await?.jobs(query, range).await;
+            }
+            (Self::Memory(queue, _), None) => return queue.jobs(query, None, range),
+            (Self::Servers(queue), Some(root)) => {
+                let reader = JobReader::open(queue).await?;
+                match reader.workflow(root).await? {
+                    Some(jobs) => Ok(reader.page(query, Some(&jobs), range).await?),
+                    None => Err(root),
+                }
+            }
+            (Self::Memory(queue, _), Some(root)) => {
+                match queue.workflow(root).and_then(|workflow| workflow.jobs()) {
+                    Some(jobs) => Ok(queue.jobs(query, Some(&jobs), range)?),
+                    None => Err(root),
+                }
+            }
+        };
+        page.map_err(|root| self.missing(root))
     }
 
     /// Counts the jobs in each state.
@@ -262,7 +280,7 @@ impl JobStore<'_> {
     pub(super) async fn workflow(&mut self, job: &JobId) -> Result<Option<WorkflowCounts>, Error> {
         match self {
             Self::Servers(queue) => queue.workflow(job).await,
-            Self::Memory(queue, _) => Ok(queue.workflow(job)),
+            Self::Memory(queue, _) => Ok(queue.workflow(job).and_then(|it| it.counts())),
         }
     }
 
@@ -327,9 +345,11 @@ fn schedules_of(queue: &TaskQueue) -> Schedules {
 }
 
 /// Returns the error for a call that would wait for a job in memory, which no worker could finish.
-fn stalled(queue: &MemoryQueue, job: &JobId) -> Error {
+pub(super) fn stalled(queue: &MemoryQueue, job: &JobId) -> Error {
     let Some(status) = queue.status(job) else { return Error::protocol(ErrorCode::NoNode) };
-    let reason = match status.state {
+    let hold_up = queue.hold_up(job).map(|hold_up| hold_up.describe(None));
+    let reason: &str = match status.state {
+        _ if let Some(hold_up) = &hold_up => hold_up,
         Place::Assigned => "it is still running",
         _ if status.waits_for.is_empty() => "an earlier job is still running",
         _ => &status.waits_for,

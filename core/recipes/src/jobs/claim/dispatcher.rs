@@ -40,7 +40,7 @@ use crate::jobs::read::clock::poller::{ClockPoller, ClockReadings};
 use crate::jobs::read::clock::refresh_server_time;
 use crate::jobs::read::controls::read_controls;
 use crate::jobs::record::{JobId, WorkerHead, worker_head};
-use crate::jobs::settle::settlement::expire_waiting_job;
+use crate::jobs::settle::start_deadline::{Expiry, expire_waiting_job};
 use crate::jobs::worker::pause_marker;
 
 /// The maximum number of jobs or workers that are read or reclaimed concurrently.
@@ -495,8 +495,10 @@ impl Dispatcher {
             let layout = &self.layout;
             for Expired { job, generation, version } in self.backlog.tick(Instant::now()) {
                 let expired = expire_waiting_job(client, layout, None, &job, version).await;
-                if self.skip_rejection(expired, job.as_str())?.is_some() {
-                    self.backlog.on_job_read(&job, generation, None, Instant::now());
+                let Some(expiry) = self.skip_rejection(expired, job.as_str())? else { continue };
+                self.backlog.on_job_read(&job, generation, None, Instant::now());
+                if expiry == Expiry::Restarted {
+                    self.backlog.insert(job, None);
                 }
             }
 

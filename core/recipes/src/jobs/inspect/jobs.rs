@@ -9,16 +9,20 @@ use serde::Serialize;
 use super::query::{JobQuery, MAX_PAGE, PageRange};
 use crate::base::bulk::window;
 use crate::base::retry::retry_on_disconnect;
+use crate::base::znode::none_if_unreadable;
+use crate::jobs::model::hold_up::HoldUp;
 use crate::jobs::model::job::Place;
 use crate::jobs::model::selection::JobSelection;
 use crate::jobs::model::state::{JobState, STATES};
 use crate::jobs::model::view::JobView;
 use crate::jobs::model::waiting::Workforce;
 use crate::jobs::queue::TaskQueue;
+use crate::jobs::read::clock::{ensure_server_time, now};
 use crate::jobs::read::metrics::counts;
 use crate::jobs::read::scan::{ListedPlace, MAX_IN_FLIGHT, Scan};
 use crate::jobs::read::status::{StateCounts, StateReader};
 use crate::jobs::record::JobId;
+use crate::jobs::record::compact::CompactId;
 use crate::jobs::record::needs::task_ability;
 
 /// The number of further jobs that a page reads ahead for each one that its query has rejected.
@@ -73,6 +77,40 @@ impl JobReader {
         self.0.describe(id).await
     }
 
+    /// Describes a job without a separate sync, and finds the job that holds it up if it is
+    /// blocked. Returns `None` if it does not exist.
+    ///
+    /// # Errors
+    /// See [`JobReader`].
+    pub async fn job_with_hold_up(
+        queue: &TaskQueue,
+        id: &JobId,
+    ) -> Result<Option<(JobView, Option<HoldUp>)>, Error> {
+        let (client, layout) = queue.session();
+        let reader = StateReader::new(&client, &layout);
+        let Some(job) = reader.describe(id).await? else { return Ok(None) };
+        let mut hold_up = None;
+        // An input that the session may not read ends the search.
+        none_if_unreadable(reader.find_hold_up(job.blocked_by, &mut hold_up).await)?;
+        Ok(Some((job, hold_up)))
+    }
+
+    /// Returns the jobs of the workflow of `root` in ascending order, or `None` if `root` does not
+    /// exist.
+    ///
+    /// # Errors
+    /// See [`JobReader`].
+    pub async fn workflow(&self, root: &JobId) -> Result<Option<Vec<JobId>>, Error> {
+        let Some(root) = CompactId::of(root) else { return Ok(None) };
+        Ok(self.0.workflow(root).await?.jobs())
+    }
+
+    /// Returns the servers' time in milliseconds since the Unix epoch.
+    pub async fn now_ms(&self) -> i64 {
+        ensure_server_time(&self.0.client, &self.0.layout).await;
+        now(&self.0.client)
+    }
+
     /// Returns the jobs that match `query` in the order of their IDs. Only the last page is short.
     /// The pages miss no job that matches throughout, and that the session may read.
     ///
@@ -80,9 +118,25 @@ impl JobReader {
     /// Returns `INVALID_ARGUMENT` if the limit is out of range, and `CONNECTION_LOSS` if the page
     /// may be incomplete. Also see [`JobReader`].
     pub async fn jobs(self, query: &JobQuery, range: &PageRange) -> Result<Vec<JobView>, Error> {
+        self.page(query, None, range).await
+    }
+
+    /// Returns a page like [`JobReader::jobs`]. If `among` is given, only those jobs can match.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`JobReader::jobs`].
+    pub async fn page(
+        &self,
+        query: &JobQuery,
+        among: Option<&[JobId]>,
+        range: &PageRange,
+    ) -> Result<Vec<JobView>, Error> {
         let limit = range.len()?;
         let selection = query.selection();
-        let scan = self.0.scan(&selection).within(range.numbers()).page_len(MAX_PAGE);
+        let mut scan = self.0.scan(&selection).within(range.numbers()).page_len(MAX_PAGE);
+        if let Some(jobs) = among {
+            scan = scan.among(jobs.to_vec());
+        }
         let mut scan = scan.descending(range.is_descending).without_payloads();
         let mut reader = self.0.scan(&selection).descending(range.is_descending);
 

@@ -315,7 +315,7 @@ impl Purge<'_> {
             ops.push(delete_progress(layout, job));
         }
         if place.0 != Place::Done {
-            ops.extend(receipt_deletion(client, layout, &head.id).await?);
+            ops.extend(receipt_deletion(client, layout, job, &head.id).await?);
         }
         // Guarding a key is a write, which a dry run must not make.
         let key = if self.options.is_dry_run || marked.is_some() { "" } else { &head.key };

@@ -129,7 +129,7 @@ impl Replay<'_> {
 
     async fn plan_for(&self, dead: DeadJob) -> Result<ReplayPlan, Error> {
         let &Replay { client, layout, job, .. } = self;
-        if dead.cancelled_run().is_some() {
+        if dead.needs_server_time() {
             ensure_server_time(client, layout).await;
         }
         let creator = retry_on_disconnect(client, || layout.creator(client)).await?;

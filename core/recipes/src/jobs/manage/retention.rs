@@ -101,7 +101,7 @@ impl RetentionSweep {
         let mut ops: Vec<MultiOp> = self.check.iter().cloned().collect();
         ops.push(MultiOp::Delete { path: path.to_owned(), version: stat.version });
         let (head, _) = decode::<RecordHead>(&data).unwrap_or_default();
-        ops.extend(self.receipt_deletion(&head).await?);
+        ops.extend(self.receipt_deletion(job, &head).await?);
         let (key_ops, key) = self.key_release(job, &head).await?;
         ops.extend(key_ops);
         Ok(Some((ops, key)))

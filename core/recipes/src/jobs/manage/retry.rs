@@ -33,7 +33,7 @@ use crate::jobs::read::clock::{ensure_server_time, now};
 use crate::jobs::read::dead_letter::{DeadJob, read_dead};
 use crate::jobs::read::overlap::LatestJobs;
 use crate::jobs::record::compact::CompactId;
-use crate::jobs::record::{Cause, JobHead, JobId};
+use crate::jobs::record::{Cause, JobHead, JobId, Scheduling};
 use crate::jobs::submit::discards::{Ending, ending};
 use crate::jobs::submit::inputs::exists;
 use crate::jobs::submit::submission::GuardedKey;
@@ -478,7 +478,7 @@ impl<'a> Retry<'a> {
 
     async fn revived_head(&self, letter: &DeadJob, motive: Motive) -> JobHead {
         let planted = |failpoint| is_planted(self.client, failpoint);
-        if letter.cancelled_run().is_some() {
+        if letter.needs_server_time() {
             ensure_server_time(self.client, self.layout).await;
         }
         let drops_output = matches!(motive, Motive::Origin(origin) if origin.drops_output)
@@ -506,8 +506,11 @@ impl DeadJob {
             let keeps_output = self.returned_output().is_some() && !drops_output;
             if keeps_output || (self.head.failed_input.is_some() && job.scheduling.assignments == 0)
             {
-                // The job has not failed for reasons of its own, so its delay still applies.
+                // The job has not failed for reasons of its own, so it continues as it was.
+                let Scheduling { not_before_ms, delay_ms, .. } = head.scheduling;
                 head = (**job).clone();
+                head.scheduling = Scheduling { not_before_ms, delay_ms, ..head.scheduling };
+                head.history.repeatable = false;
             }
             // Retention relies on submission times that ascend with the IDs.
             head.history.submitted_ms = job.history.submitted_ms;

@@ -38,9 +38,8 @@ use crate::jobs::record::{Cause, DeadHead, JobHead, JobId, WorkerHead, worker_he
 use crate::jobs::settle::job_log;
 use crate::jobs::settle::new_dead_letter::unreadable_letter_op;
 use crate::jobs::settle::reclaim::{Keep, Reclaim, Reclaimed, vanished_failure};
-use crate::jobs::settle::settlement::{
-    AttemptFailure, commit_settlement, expire_waiting_job, is_conflict_at,
-};
+use crate::jobs::settle::settlement::{AttemptFailure, commit_settlement, is_conflict_at};
+use crate::jobs::settle::start_deadline::expire_waiting_job;
 
 /// The maximum number of `assign/<id>` znodes that are deleted concurrently. Vanished workers may
 /// have left thousands.
@@ -342,11 +341,11 @@ impl<'a> Requests<'a> {
         let layout = self.layout.clone();
         let check = Some(self.check.clone());
         Box::pin(async move {
-            // We return no event here, because the watch will report that the job was deleted.
+            // We return no event here, because the watch will report the change.
             Reply::Event(
                 expire_waiting_job(&client, &layout, check, &expired.job, expired.version)
                     .await
-                    .map(|()| None),
+                    .map(|_| None),
             )
         })
     }

@@ -74,6 +74,9 @@ impl MemoryQueue {
         token: i64,
         outcome: HandlerOutcome,
     ) {
+        if let Some(output) = outcome.output() {
+            self.cancel_late_output(agenda, job, output);
+        }
         let mut settlement = outcome.into_settlement();
         match &mut settlement {
             Settlement::Done(result) => {

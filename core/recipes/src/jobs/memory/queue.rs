@@ -10,7 +10,9 @@ use super::submission::NewJob;
 use super::{Agenda, Step};
 use crate::base::payload::decode;
 use crate::jobs::layout::{Creator, Layout, QueueNode};
+use crate::jobs::manage::cancellation::Scope;
 use crate::jobs::master::graph::Graph;
+use crate::jobs::model::job::Place;
 use crate::jobs::model::schedule::record::ScheduleRecord;
 use crate::jobs::queue::progress::JobProgress;
 use crate::jobs::read::dead_letter::DeadJob;
@@ -32,7 +34,9 @@ pub struct MemoryQueue {
     /// The last job that was stored with each key. The key is free if that job was forgotten.
     pub(super) keys: HashMap<String, JobId>,
     /// The job that was submitted with each receipt.
-    pub(super) receipts: HashMap<String, JobId>,
+    pub(super) receipts: BTreeMap<String, JobId>,
+    /// The jobs whose workflows have been cancelled while they may have had parts.
+    pub(super) closed: HashSet<JobId>,
     /// The number of jobs that have been created.
     pub(super) created: u64,
     /// The jobs whose results have been forgotten.
@@ -74,7 +78,8 @@ impl MemoryQueue {
             now_ms: 0,
             jobs: BTreeMap::new(),
             keys: HashMap::new(),
-            receipts: HashMap::new(),
+            receipts: BTreeMap::new(),
+            closed: HashSet::new(),
             created: 0,
             expired: HashSet::new(),
             schedules: BTreeMap::new(),
@@ -110,12 +115,25 @@ impl MemoryQueue {
 
     /// Cancels a job like [`crate::TaskQueue::cancel`].
     pub fn cancel(&mut self, agenda: &mut Agenda, job: &JobId, reason: &str) -> bool {
-        let (worker, data) = match self.record(job) {
-            Some(Location::Waiting(data, _)) => ("", data),
-            Some(Location::Assigned { worker, data, .. }) => (worker.as_str(), data),
+        self.cancel_in(agenda, job, reason, Scope::Job)
+    }
+
+    pub(super) fn cancel_in(
+        &mut self,
+        agenda: &mut Agenda,
+        job: &JobId,
+        reason: &str,
+        scope: Scope,
+    ) -> bool {
+        let (place, worker, data, stat) = match self.record(job) {
+            Some(Location::Waiting(data, stat)) => (Place::Waiting, "", data, stat),
+            Some(Location::Assigned { worker, data, stat }) => {
+                (Place::Assigned, worker.as_str(), data, stat)
+            }
             _ => return false,
         };
         let Ok((head, payload)) = decode::<JobHead>(data) else { return false };
+        let head = scope.cancelled_head(head, (place, stat), place == Place::Assigned);
         let letter = NewDeadLetter {
             job,
             head: &head,
@@ -139,7 +157,9 @@ impl MemoryQueue {
         if let Some(Location::Done(..)) = self.record(job) {
             self.expired.insert(job.clone());
         }
-        if let Some(letter) = self.dead_job(job) {
+        if let Some(letter) = self.dead_job(job)
+            && self.receipts.get(&letter.head.id) == Some(job)
+        {
             self.receipts.remove(&letter.head.id);
         }
         self.is_finished(job) && self.jobs.remove(job).is_some()

@@ -32,6 +32,10 @@ impl MemoryQueue {
         while let Some((next, drops_output)) = todo.pop_front() {
             let Some(letter) = self.dead_job(&next) else { continue };
             let head = letter.retry_head(drops_output, self.now_ms);
+            let key = &head.options.key;
+            if letter.head.is_repeatable() && !key.is_empty() && self.holder(key) != Some(&next) {
+                continue;
+            }
             // A replaced job returns without its key.
             if !head.options.replaces && !self.take_key(&head.options.key, &next) {
                 continue;

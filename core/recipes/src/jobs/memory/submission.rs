@@ -11,8 +11,10 @@ use crate::base::session::invalid_argument;
 use crate::jobs::model::job_key::TaskKeys;
 use crate::jobs::model::options::key_policy::{HolderStage, KeyDecision, KeyPolicy};
 use crate::jobs::queue::batch::{CallOrder, JobBatch};
+use crate::jobs::record::call_receipt::parent_of;
 use crate::jobs::record::compact::CompactId;
 use crate::jobs::record::{JobHead, JobId};
+use crate::jobs::submit::call_receipts::check_closed;
 use crate::jobs::submit::inputs::missing_input;
 use crate::jobs::submit::submission::{SubmittedJob, check_payload_of_batch, is_first_attempt};
 
@@ -38,6 +40,13 @@ impl MemoryQueue {
     /// Returns `INVALID_ARGUMENT` like [`crate::TaskQueue::submit_batch_with`].
     pub fn submit(&self, agenda: &mut Agenda, batch: JobBatch) -> Result<(), Error> {
         let JobBatch { jobs, order, .. } = batch;
+        if let Some(parent) = jobs.first().and_then(|(_, options)| parent_of(&options.receipt))
+            && self.closed.contains(&parent)
+        {
+            let is_detached = jobs.iter().all(|(_, options)| options.detached);
+            check_closed(&self.layout, &parent, self.found(&parent).as_ref(), is_detached)?;
+        }
+
         let count = jobs.len();
         let mut unstored = VecDeque::new();
         for (index, (payload, options)) in jobs.into_iter().enumerate() {
@@ -82,7 +91,10 @@ impl MemoryQueue {
         };
         let call = batch.order.call_of(batch.stored.len());
         let receipt = new.head.id.clone();
-        let known = self.receipts.get(&receipt).cloned().map(SubmittedJob::found);
+        let is_closed = parent_of(&receipt).is_some_and(|parent| self.closed.contains(&parent));
+        let known =
+            self.receipts.get(&receipt).filter(|job| !is_closed || !self.is_repeatable(job));
+        let known = known.cloned().map(SubmittedJob::found);
         let job = known.unwrap_or_else(|| self.submit_one(agenda, new, Some(call)));
         if !receipt.is_empty() {
             self.receipts.insert(receipt, job.id.clone());
@@ -102,7 +114,8 @@ impl MemoryQueue {
         let NewJob { mut head, payload, policy } = new;
         let key = Some(head.options.key.clone()).filter(|key| !key.is_empty());
         head.history.submitted_ms = self.now_ms;
-        let holder = key.as_ref().and_then(|key| self.holder(key)).cloned();
+        let holder = key.as_ref().and_then(|key| self.holder(key));
+        let holder = holder.filter(|job| !self.is_repeatable(job)).cloned();
         let job = match holder.map(|job| (policy.decide(self.stage_of(&job)), job)) {
             Some((KeyDecision::Keep, job)) => return SubmittedJob::found(job),
             Some((KeyDecision::Replace, job)) => SubmittedJob::found(job),
@@ -126,6 +139,10 @@ impl MemoryQueue {
                     || policy.decide(HolderStage::Finished) == KeyDecision::Keep)
         };
         keys.former().find(|key| self.holder(key).is_some_and(is_affected)).map(str::to_owned)
+    }
+
+    fn is_repeatable(&self, job: &JobId) -> bool {
+        self.dead_job(job).is_some_and(|letter| letter.head.is_repeatable())
     }
 
     fn stage_of(&self, holder: &JobId) -> HolderStage {

@@ -59,12 +59,18 @@ impl MemoryQueue {
         Some(JobView::new(found, standing).waiting_for(wait))
     }
 
-    /// Returns a page of jobs like [`crate::jobs::inspect::JobReader::jobs`].
+    /// Returns a page of jobs like [`crate::jobs::inspect::JobReader::page`].
     ///
     /// # Errors
     /// Returns `INVALID_ARGUMENT` if the limit is out of range.
-    pub fn jobs(&self, query: &JobQuery, range: &PageRange) -> Result<Vec<JobView>, Error> {
+    pub fn jobs(
+        &self,
+        query: &JobQuery,
+        among: Option<&[JobId]>,
+        range: &PageRange,
+    ) -> Result<Vec<JobView>, Error> {
         let mut jobs = self.select(&query.selection());
+        jobs.retain(|(job, _)| among.is_none_or(|among| among.binary_search(&job.id).is_ok()));
         let numbers = range.numbers();
         jobs.retain(|(job, _)| numbers.contains(&job.id.sequence()));
         if range.is_descending {

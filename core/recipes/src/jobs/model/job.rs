@@ -51,6 +51,7 @@ impl Place {
 }
 
 /// The decoded record of a job, in one form for all states.
+#[derive(Clone)]
 pub(crate) struct FoundJob {
     pub(crate) id: JobId,
     pub(crate) place: Place,

@@ -43,12 +43,11 @@ impl JobHead {
     /// have been an ordinary one that its live worker returned unstarted. Debouncing, limits, short
     /// deadlines and [`Downloads`] all depend on the exact time of the start.
     pub(crate) fn may_be_ordinary(&self, payload_bytes: usize) -> bool {
-        let is_debounced = self.options.debounced.unwrap_or(!self.options.key.is_empty());
         let has_never_run = self.scheduling.assignments == 0 || self.is_unstarted_ordinary();
         has_never_run
             && !self.is_last_attempt()
             && !self.is_suspect()
-            && !is_debounced
+            && !self.options.is_debounced()
             && self.options.key_limit.is_none()
             && delivery_timeout(self.options.timeouts) == OFFER_TIMEOUT
             && payload_bytes <= MAX_SMALL_PAYLOAD

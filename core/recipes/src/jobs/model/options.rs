@@ -118,6 +118,9 @@ pub struct TaskOptions {
     /// The former names of the job's task, under which an earlier job may have its key.
     #[serde(skip)]
     pub(crate) aliases: Vec<String>,
+    /// The row of an outbox and the job of `on_failure` are no parts, so they do not store this.
+    #[serde(skip_serializing)]
+    pub(crate) detached: bool,
     /// The name of the submission's receipt, or an empty string.
     #[serde(skip)]
     pub(crate) receipt: String,
@@ -393,6 +396,12 @@ impl TaskOptions {
         TaskOptions { submit_once, ..self }
     }
 
+    /// Keeps the job from being cancelled with a workflow that it belongs to.
+    #[doc(hidden)]
+    pub fn detached(self, detached: bool) -> TaskOptions {
+        TaskOptions { detached, ..self }
+    }
+
     /// Checks the options as a submission does.
     ///
     /// # Errors
@@ -484,6 +493,7 @@ impl TaskOptions {
             submit_once: head.links.submits_once(),
             own: head.own,
             aliases: Vec::new(),
+            detached: head.detached,
             receipt: String::new(),
         };
         // An unnamed job has no definition, so its header does not say what the caller has given.
@@ -538,6 +548,7 @@ impl TaskOptions {
             replaces: self.replace && self.key.is_some(),
             fairness_key: self.fairness_key.clone(),
             own: self.own.filter(|_| self.name.is_some()),
+            detached: self.detached,
         };
 
         Ok(JobHead {

@@ -8,14 +8,13 @@
 use crate::jobs::model::offers::REPORT_DELAY;
 use crate::jobs::model::options::millis;
 use crate::jobs::record::compact::CompactId;
-use crate::jobs::record::{CancelledRun, Cause, DeadHead, JobHead, JobId, WorkerHead};
+use crate::jobs::record::{CancelledRun, DeadHead, JobHead, JobId, WorkerHead};
 
 impl CancelledRun {
     /// Returns the cancelled attempt whose handler may still be running, given the dead letter of
     /// `job` and the time of its creation.
     pub(crate) fn of(job: &JobId, letter: &DeadHead, at_ms: i64) -> Option<CancelledRun> {
-        let is_cancelled = letter.cause == Cause::Cancelled && letter.failed_input.is_none();
-        if is_cancelled && !letter.worker.is_empty() && !letter.stopped {
+        if letter.is_cancelled() && !letter.worker.is_empty() && !letter.stopped {
             Some(CancelledRun { job: CompactId::of(job)?, at_ms })
         } else {
             letter.job.as_ref()?.scheduling.cancelled_run

@@ -61,6 +61,15 @@ impl JobState {
         STATES.into_iter()
     }
 
+    /// Returns the lowercase name of the state.
+    pub fn as_str(self) -> &'static str {
+        STATES.iter().find(|(state, _)| *state == self).map_or("", |(_, name)| name)
+    }
+
+    pub(crate) fn is_finished(self) -> bool {
+        matches!(self, JobState::Done | JobState::Failed | JobState::Cancelled)
+    }
+
     /// Returns `true` if a job in this state can be stored in `place`.
     pub(crate) fn can_be_in(self, place: Place) -> bool {
         match self {

@@ -6,6 +6,7 @@ use serde::{Serialize, Serializer};
 use crate::jobs::model::job::{FoundJob, Place};
 use crate::jobs::model::state::{JobState, Standing};
 use crate::jobs::model::waiting::WaitReason;
+use crate::jobs::record::compact::CompactId;
 use crate::jobs::record::metadata::Metadata;
 use crate::jobs::record::{Cause, JobId};
 
@@ -21,15 +22,25 @@ pub struct JobView {
     /// The number of the next, the current or the last attempt, or 0 if it is unknown.
     #[serde(skip)]
     attempt: u32,
+    /// For a blocked job, the input that it waits for.
+    #[serde(skip)]
+    pub(crate) blocked_by: Option<CompactId>,
+    /// The time at which the job reached its state.
+    #[serde(skip)]
+    since_ms: i64,
+    /// The ID of the job.
     #[serde(serialize_with = "serialize_id")]
-    id: JobId,
-    name: String,
-    state: JobState,
+    pub id: JobId,
+    /// The name of the job's task, which is empty for an unnamed job.
+    pub name: String,
+    /// The state of the job.
+    pub state: JobState,
     /// The jobs that this one depends on. A result does not keep them.
     inputs: Vec<String>,
     /// The number of attempts that have started.
-    attempts: u32,
-    worker: String,
+    pub(crate) attempts: u32,
+    /// The worker that holds or has finished the job, or an empty string.
+    pub worker: String,
     submitted_ms: i64,
     due_ms: i64,
     started_ms: i64,
@@ -40,7 +51,7 @@ pub struct JobView {
     error_type: String,
     trace: String,
     /// Why the job has not started. A page of jobs leaves it empty.
-    waits_for: String,
+    pub(crate) waits_for: String,
     metadata: Metadata,
 }
 
@@ -52,6 +63,13 @@ impl JobView {
         let name = found.task().to_owned();
         let due_ms = found.due_ms().unwrap_or(0);
         let inputs = found.dependencies().iter().map(|input| input.expand().to_string()).collect();
+        let blocked_by =
+            if let Standing::Blocked { input, .. } = standing { Some(input) } else { None };
+        let since_ms = match standing {
+            Standing::Due { since_ms } => since_ms,
+            Standing::Running => found.head.history.started_ms,
+            _ => found.ended_ms.unwrap_or(found.stat.ctime),
+        };
 
         let FoundJob { id, head, worker, payload, ended_ms, .. } = found;
         let cause = head.history.last_failure.as_ref().map(|last| last.cause);
@@ -63,6 +81,8 @@ impl JobView {
             payload: payload.and_then(|(data, bytes)| (data.len() == bytes).then_some(data)),
             place,
             attempt: head.attempt,
+            blocked_by,
+            since_ms,
             id,
             name,
             state,
@@ -80,6 +100,11 @@ impl JobView {
             waits_for: String::new(),
             metadata: head.options.metadata,
         }
+    }
+
+    /// Returns how long the job has been in its state at the time `now_ms`, in milliseconds.
+    pub fn age_ms(&self, now_ms: i64) -> u64 {
+        u64::try_from(now_ms.saturating_sub(self.since_ms)).unwrap_or(0)
     }
 
     pub(crate) fn waiting_for(self, wait: Option<WaitReason>) -> JobView {

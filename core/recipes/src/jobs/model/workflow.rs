@@ -1,13 +1,20 @@
-//! A job together with everything that it depends on, directly or through other jobs.
+//! A job together with its inputs, the output that it has returned and its parts, recursively.
+//!
+//! The *parts* of a job are the jobs that its receipts name, until its handler has returned. From
+//! then on, the returned output says what the job needs.
+
+pub(crate) mod unneeded;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use pinfold_client::Stat;
 use serde::Serialize;
 
-use crate::jobs::model::job::FoundJob;
-use crate::jobs::model::state::{JobState, STATES};
-use crate::jobs::record::JobHead;
+use crate::jobs::model::job::{FoundJob, Place};
+use crate::jobs::model::state::{Inputs, JobState, STATES};
+use crate::jobs::record::call_receipt::parent_of;
 use crate::jobs::record::compact::CompactId;
+use crate::jobs::record::{JobHead, JobId};
 
 /// The number of a workflow's jobs in each state. It serializes as a map from states to numbers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -20,125 +27,212 @@ impl WorkflowCounts {
     }
 }
 
+/// The facts about one job of a workflow.
 struct Member {
     state: JobState,
-    dependencies: Vec<CompactId>,
+    place: Place,
+    inputs: Vec<CompactId>,
+    /// The job whose output the handler has returned.
+    output: Option<CompactId>,
+    /// For a job with a result, the jobs that it depended on.
+    former_dependencies: Vec<CompactId>,
+    parts: Vec<CompactId>,
+    may_have_parts: bool,
+    /// The job whose handler has created this one with a receipt.
+    submitter: Option<CompactId>,
+    has_key: bool,
+    /// Whether a submit with the job's key still finds the job once it has finished.
+    has_lasting_key: bool,
+    is_debounced: bool,
+    is_detached: bool,
 }
 
 impl Member {
-    fn is_unfinished(&self) -> bool {
-        !matches!(self.state, JobState::Done | JobState::Failed | JobState::Cancelled)
+    fn new(head: &JobHead, place: Place, state: JobState) -> Member {
+        let options = &head.options;
+        let has_key = !options.key.is_empty();
+        Member {
+            state,
+            place,
+            inputs: options.links.inputs(),
+            output: options.links.forward(),
+            former_dependencies: Vec::new(),
+            parts: Vec::new(),
+            may_have_parts: false,
+            submitter: submitter_of(head),
+            has_key,
+            has_lasting_key: has_key && !options.exclusive && !options.is_debounced(),
+            is_debounced: options.is_debounced(),
+            is_detached: options.detached,
+        }
+    }
+
+    fn dependencies(&self) -> impl Iterator<Item = CompactId> {
+        self.inputs.iter().copied().chain(self.output)
+    }
+
+    /// Returns the jobs that belong to the workflow because this one does.
+    fn related(&self) -> impl Iterator<Item = CompactId> {
+        self.dependencies().chain(self.former_dependencies.iter().chain(&self.parts).copied())
     }
 }
 
-/// The jobs of a workflow. A reader adds those that [`Workflow::take_unread`] asks for, until it
-/// asks for none.
+fn submitter_of(head: &JobHead) -> Option<CompactId> {
+    CompactId::of(&parent_of(&head.id)?)
+}
+
+impl FoundJob {
+    /// Returns `true` if the job has been assigned, and its handler has not returned.
+    pub(crate) fn may_have_parts(&self) -> bool {
+        self.place != Place::Done
+            && self.head.scheduling.assignments > 0
+            && self.head.options.links.forward().is_none()
+    }
+}
+
+/// The jobs of a workflow.
+///
+/// A reader adds those that [`Workflow::take_unread`] asks for, and the parts of those that
+/// [`Workflow::take_handlers`] returns, until it asks for none.
 pub(crate) struct Workflow {
     root: CompactId,
+    /// An output that the root's handler has returned after its cancellation.
+    late_output: Option<CompactId>,
     members: BTreeMap<CompactId, Member>,
     seen: BTreeSet<CompactId>,
     unread: Vec<CompactId>,
-}
-
-/// The dependencies between the waiting jobs of a whole queue.
-#[derive(Default)]
-pub(crate) struct Demand {
-    /// Each input, paired with each job that waits for it, and whether it accepts a failure.
-    edges: BTreeMap<(CompactId, CompactId), bool>,
-}
-
-impl Demand {
-    pub(crate) fn add(&mut self, job: CompactId, head: &JobHead) {
-        let edge = |input| ((input, job), head.options.links.accepts_failure_of(input));
-        self.edges.extend(head.awaited().into_iter().map(edge));
-    }
-
-    /// Returns the jobs that fail if `input` does.
-    fn failing_with(&self, input: CompactId) -> impl Iterator<Item = CompactId> {
-        let edges = self.edges.range((input, CompactId::LOWEST)..);
-        let edges = edges.take_while(move |((from, _), _)| *from == input);
-        edges.filter(|(_, accepts_failure)| !**accepts_failure).map(|((_, job), _)| *job)
-    }
+    handlers: Vec<CompactId>,
 }
 
 impl Workflow {
     pub(crate) fn new(root: CompactId) -> Workflow {
-        Workflow { root, members: BTreeMap::new(), seen: [root].into(), unread: vec![root] }
+        Workflow::with_late_output(root, None)
+    }
+
+    /// Starts a workflow whose root depends on `late_output`, although its record does not say so.
+    pub(crate) fn with_late_output(root: CompactId, late_output: Option<CompactId>) -> Workflow {
+        Workflow {
+            root,
+            late_output,
+            members: BTreeMap::new(),
+            seen: [root].into(),
+            unread: vec![root],
+            handlers: Vec::new(),
+        }
+    }
+
+    pub(crate) fn root(&self) -> CompactId {
+        self.root
+    }
+
+    /// Returns `true` if `job` belongs to the workflow, whether or not it has been added.
+    pub(crate) fn has_seen(&self, job: CompactId) -> bool {
+        self.seen.contains(&job)
     }
 
     pub(crate) fn take_unread(&mut self) -> Vec<CompactId> {
         std::mem::take(&mut self.unread)
     }
 
-    pub(crate) fn add(&mut self, job: &FoundJob, state: JobState) {
-        let dependencies = job.dependencies();
-        let all = dependencies.iter().copied().chain(job.former_dependencies());
-        self.unread.extend(all.filter(|job| self.seen.insert(*job)));
-        self.members.extend(CompactId::of(&job.id).map(|id| (id, Member { state, dependencies })));
+    /// Returns the jobs that may have parts, among those that were added since the last call.
+    pub(crate) fn take_handlers(&mut self) -> Vec<CompactId> {
+        std::mem::take(&mut self.handlers)
     }
 
-    /// Counts the jobs that exist. Returns `None` if the root does not.
+    /// Adds a job, or updates it.
+    pub(crate) fn add(&mut self, job: &FoundJob, state: JobState) {
+        let Some(id) = CompactId::of(&job.id) else { return };
+        let mut member = Member {
+            former_dependencies: job.former_dependencies().collect(),
+            may_have_parts: job.may_have_parts(),
+            ..Member::new(&job.head, job.place, state)
+        };
+        if id == self.root {
+            member.output = member.output.or(self.late_output);
+        }
+        self.unread.extend(member.related().filter(|job| self.seen.insert(*job)));
+
+        if member.may_have_parts {
+            member.parts = self.members.remove(&id).map(|old| old.parts).unwrap_or_default();
+            self.handlers.push(id);
+        }
+        self.members.insert(id, member);
+    }
+
+    /// Sets the jobs that the receipts of `handler` name.
+    pub(crate) fn set_parts(&mut self, handler: CompactId, parts: Vec<CompactId>) {
+        if let Some(member) = self.members.get_mut(&handler) {
+            self.unread.extend(parts.iter().filter(|job| self.seen.insert(**job)));
+            member.parts = parts;
+        }
+    }
+
+    /// Counts a job as done although its result has been deleted.
+    pub(crate) fn add_expired(&mut self, job: CompactId) {
+        let mut member = Member::new(&JobHead::default(), Place::Done, JobState::Done);
+        if let Some(old) = self.members.get(&job) {
+            member.former_dependencies = old.related().collect();
+        }
+        self.members.insert(job, member);
+    }
+
+    pub(crate) fn remove(&mut self, job: CompactId) {
+        self.members.remove(&job);
+    }
+
+    /// Removes the jobs that no longer belong to the workflow, unless they are done.
+    pub(crate) fn remove_unrelated(&mut self) {
+        let related = |job| self.members.get(&job).into_iter().flat_map(Member::related);
+        self.seen = reachable([self.root], related);
+        self.members.retain(|id, member| member.state == JobState::Done || self.seen.contains(id));
+    }
+
+    pub(crate) fn state(&self, job: CompactId) -> Option<JobState> {
+        Some(self.members.get(&job)?.state)
+    }
+
+    pub(crate) fn set_state(&mut self, job: CompactId, state: JobState) {
+        self.members.entry(job).and_modify(|member| member.state = state);
+    }
+
+    /// Returns the progress of the jobs that a waiting member awaits, without their times.
+    pub(crate) fn inputs_of(&self, head: &JobHead) -> Inputs {
+        let links = &head.options.links;
+        let mut inputs = Inputs::default();
+        for input in head.awaited() {
+            let is_ready = match self.members.get(&input).map(|member| member.place) {
+                Some(Place::Done) => true,
+                Some(Place::Dead) => links.accepts_failure_of(input),
+                _ => false,
+            };
+            inputs.add(input, is_ready.then(Stat::default).as_ref());
+        }
+        inputs
+    }
+
+    /// Returns the IDs of the jobs, or `None` if the root does not exist.
+    pub(crate) fn jobs(&self) -> Option<Vec<JobId>> {
+        self.state(self.root)?;
+        Some(self.members.keys().map(|job| job.expand()).collect())
+    }
+
+    /// Counts the jobs, or returns `None` if the root does not exist.
     pub(crate) fn counts(&self) -> Option<WorkflowCounts> {
+        self.state(self.root)?;
         let mut counts = BTreeMap::from(STATES.map(|(state, _)| (state, 0)));
         for member in self.members.values() {
             *counts.entry(member.state).or_default() += 1;
         }
-        (!self.members.is_empty()).then_some(WorkflowCounts(counts))
+        Some(WorkflowCounts(counts))
     }
 
-    pub(crate) fn has_unfinished(&self) -> bool {
-        self.members.values().any(Member::is_unfinished)
-    }
-
-    /// Returns the unfinished jobs that no job needs once the root has failed, in stages.
-    ///
-    /// A job's stage precedes those of its inputs. If the stages are cancelled in order, no job
-    /// therefore starts or fails because one of its inputs was cancelled.
-    pub(crate) fn unneeded(&self, demand: &Demand) -> Vec<Vec<CompactId>> {
-        let own = reachable([self.root], |job| self.dependencies(job));
-        let doomed = reachable([self.root], |job| demand.failing_with(job));
-        let is_foreign = |job: &CompactId| !own.contains(job) && !doomed.contains(job);
-        let wanted = demand.edges.keys().filter(|(_, job)| is_foreign(job)).map(|edge| edge.0);
-        let is_unfinished =
-            |job: CompactId| self.members.get(&job).is_some_and(Member::is_unfinished);
-        let needed =
-            reachable(wanted, |job| self.dependencies(job).filter(move |_| is_unfinished(job)));
-
-        // The number of each job's dependents that are in no stage yet.
-        let mut dependents: BTreeMap<_, usize> = own.iter().map(|job| (*job, 0)).collect();
-        for input in own.iter().flat_map(|job| self.dependencies(*job)) {
-            *dependents.entry(input).or_default() += 1;
-        }
-        let mut stages = Vec::new();
-        let mut stage = vec![self.root];
-        dependents.remove(&self.root);
-        while !stage.is_empty() {
-            let mut next = Vec::new();
-            for input in stage.iter().flat_map(|job| self.dependencies(*job)) {
-                if let Some(count) = dependents.get_mut(&input) {
-                    *count -= 1;
-                    if *count == 0 {
-                        next.extend(dependents.remove_entry(&input).map(|(job, _)| job));
-                    }
-                }
-            }
-            stages.push(std::mem::replace(&mut stage, next));
-        }
-        // The remaining jobs are in or below a cycle that the master has not broken yet.
-        stages.push(dependents.into_keys().collect());
-        for stage in &mut stages {
-            stage.retain(|job| is_unfinished(*job) && !needed.contains(job));
-        }
-        stages
-    }
-
-    fn dependencies(&self, job: CompactId) -> impl Iterator<Item = CompactId> {
-        self.members.get(&job).into_iter().flat_map(|member| member.dependencies.iter().copied())
+    pub(crate) fn has_root_finished(&self) -> bool {
+        self.state(self.root).is_some_and(JobState::is_finished)
     }
 }
 
 /// Returns `starts` and all jobs to which `next` leads from them.
-fn reachable<Next: Iterator<Item = CompactId>>(
+fn reachable<Next: IntoIterator<Item = CompactId>>(
     starts: impl IntoIterator<Item = CompactId>,
     next: impl Fn(CompactId) -> Next,
 ) -> BTreeSet<CompactId> {

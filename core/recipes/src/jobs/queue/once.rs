@@ -9,7 +9,7 @@ use crate::base::retry::Backoff;
 use crate::base::session::after_partial_write;
 use crate::jobs::model::options::TaskOptions;
 use crate::jobs::record::JobId;
-use crate::jobs::submit::call_receipts::{CallReceiptStore, is_receipt_conflict};
+use crate::jobs::submit::call_receipts::{CallReceiptStore, KnownJobs, is_receipt_conflict};
 use crate::jobs::submit::submission::SubmittedJob;
 
 impl TaskQueue {
@@ -31,6 +31,7 @@ impl TaskQueue {
 
         let own = jobs.iter().map(|(_, options)| &options.receipt);
         let names: Vec<_> = own.chain(foreign).map(String::as_str).collect();
+        let is_detached = jobs.iter().all(|(_, options)| options.detached);
         let mut client = client.clone();
         let mut backoff = Backoff::new();
         let mut has_written = false;
@@ -38,8 +39,8 @@ impl TaskQueue {
         let mut existed: Option<Vec<bool>> = None;
         loop {
             let store = CallReceiptStore { client: &client, layout, parent };
-            let mut known = match store.look_up(&names).await {
-                Ok(known) => known,
+            let (mut known, version) = match store.look_up(&names, is_detached).await {
+                Ok(KnownJobs { jobs, version }) => (jobs, version),
                 Err(error) => {
                     let retried = backoff.retry_in_any_session(&mut client, error).await;
                     retried.map_err(|error| after_partial_write(error, has_written))?;
@@ -54,7 +55,8 @@ impl TaskQueue {
 
             let new: Vec<_> = (0..jobs.len()).filter(|index| known[*index].is_none()).collect();
             let batch = new.iter().map(|index| jobs[*index].clone()).collect();
-            let created = match self.find_or_submit(batch).await {
+            let submit = self.clone().submit_in_order(self.inner(), batch, version);
+            let created = match Box::pin(submit).await {
                 Ok(created) => created,
                 // The receipts show what a lost request or a rival attempt has created.
                 Err(error) if error.is(ConnectionLoss) || is_receipt_conflict(layout, &error) => {
@@ -67,7 +69,7 @@ impl TaskQueue {
 
             let names = new.iter().map(|index| names[*index].to_owned());
             let store = CallReceiptStore { client: &client.living(), ..store };
-            store.record(names.zip(SubmittedJob::ids(created.clone())).collect()).await;
+            store.record(names.zip(SubmittedJob::ids(created.clone())).collect(), version).await;
 
             let mut created = created.into_iter();
             let known = known.into_iter().zip(existed).map(|(id, existed)| {

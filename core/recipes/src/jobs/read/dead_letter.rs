@@ -85,7 +85,7 @@ impl DeadJob {
 
     /// Returns `true` if a client has cancelled this job itself, rather than one of its inputs.
     pub(crate) fn is_cancelled(&self) -> bool {
-        self.head.cause == Cause::Cancelled && self.head.failed_input.is_none()
+        self.head.is_cancelled()
     }
 
     /// Returns the cancelled attempt whose handler may still be running.
@@ -123,6 +123,18 @@ impl DeadJob {
         }
     }
 
+    /// Returns the end of the job's delay, if it has one and has never been assigned. A retry keeps
+    /// that time.
+    pub(crate) fn due_ms(&self) -> Option<i64> {
+        let Scheduling { assignments, not_before_ms, .. } = self.head.job.as_ref()?.scheduling;
+        (assignments == 0 && not_before_ms != 0).then_some(not_before_ms)
+    }
+
+    /// Returns `true` if the header of a retry or a replay depends on the servers' time.
+    pub(crate) fn needs_server_time(&self) -> bool {
+        self.cancelled_run().is_some() || self.due_ms().is_some()
+    }
+
     /// Returns the version at which the job's next dead letter starts.
     pub(crate) fn next_version(&self) -> u8 {
         (self.stat.version.wrapping_add(1) & (LETTER_VERSIONS - 1)) as u8
@@ -139,8 +151,10 @@ impl DeadJob {
         options.links = options.links.with_forward(None);
         let cancelled_run = self.cancelled_run();
         let delay_ms = cancelled_run.map_or(0, |run| run.report_delay_ms(submitted_ms));
-        let not_before_ms =
-            if delay_ms == 0 { 0 } else { submitted_ms.saturating_add_unsigned(delay_ms) };
+        let not_before_ms = match delay_ms {
+            0 => self.due_ms().filter(|due_ms| *due_ms > submitted_ms).unwrap_or(0),
+            _ => submitted_ms.saturating_add_unsigned(delay_ms),
+        };
         JobHead {
             attempt: 1,
             id: format!("replay-{:x}", self.stat.czxid),

@@ -267,6 +267,8 @@ pub(crate) enum Presence {
     /// The job has provably been deleted or never existed.
     Gone,
     Dead(Stat),
+    /// The job has given up its key, although its cancelled handler has not ended yet.
+    Repeatable,
     /// The job is elsewhere, or the client may not read it.
     Other,
 }
@@ -281,10 +283,15 @@ pub(crate) async fn presence(
     let look = async {
         Ok(match try_join_all(paths.map(|path| client.exists(&path))).await?[..] {
             [.., Some(stat)] => Presence::Dead(stat),
-            [None, None, None] => match locate(client, layout, job).await? {
-                Some(found) if !found.is_deleted(job) => Presence::Other,
-                _ => Presence::Gone,
-            },
+            [None, None, None] => {
+                match locate(client, layout, job).await?.map(|found| found.decode(job.clone())) {
+                    Some(found) if found.is_deleted() => Presence::Gone,
+                    Some(found) if found.place == Place::Dead => Presence::Dead(found.stat),
+                    Some(found) if found.is_repeatable() => Presence::Repeatable,
+                    Some(_) => Presence::Other,
+                    None => Presence::Gone,
+                }
+            }
             _ => Presence::Other,
         })
     };

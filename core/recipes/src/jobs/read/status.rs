@@ -2,6 +2,7 @@
 //! reason why it is waiting.
 
 mod counts;
+mod hold_up;
 mod limit;
 mod sampler;
 mod selection;

@@ -80,6 +80,11 @@ pub(crate) fn parent_of(id: &str) -> Option<JobId> {
     JobId::parse(id.split_once('/')?.0)
 }
 
+/// Returns the job that a receipt with this data names, or `None` if the ID has not been added.
+pub(crate) fn job_in_receipt(data: &[u8]) -> Option<JobId> {
+    str::from_utf8(data).ok().and_then(JobId::parse)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

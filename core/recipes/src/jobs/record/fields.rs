@@ -59,6 +59,7 @@ stored_keys!(StoredOptions {
     "replace" => replaces,
     "fair" => fairness_key,
     "own" => own,
+    "detached" => detached,
 } except key_limit, links);
 
 stored_keys!(Scheduling {
@@ -88,6 +89,8 @@ stored_keys!(History {
     "failed_on" => failed_on,
     "declined_by" => declined_by,
     "letter_version" => letter_version,
+    "with_workflow" => with_workflow,
+    "repeatable" => repeatable,
 });
 
 struct HeadVisitor;

@@ -89,3 +89,15 @@ pub(crate) struct DeadHead {
     #[serde(flatten)]
     pub(crate) unknown: UnknownFields,
 }
+
+impl DeadHead {
+    /// Returns `true` if a client has cancelled this job itself, rather than one of its inputs.
+    pub(crate) fn is_cancelled(&self) -> bool {
+        self.cause == Cause::Cancelled && self.failed_input.is_none()
+    }
+
+    /// Returns `true` if the job has given up its key and its receipt.
+    pub(crate) fn is_repeatable(&self) -> bool {
+        self.is_cancelled() && self.job.as_ref().is_some_and(|job| job.history.repeatable)
+    }
+}

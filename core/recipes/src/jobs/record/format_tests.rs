@@ -20,7 +20,7 @@ const JOB: &str = r#"{
     "key":"order-17","keep":5,"backoff":{"initial":6,"factor":1.5,"cap":7},"jitter":0.25,
     "limits":{"start":8,"close":9,"beat":10},"metadata":{"tenant":"north"},"share_last":true,
     "failure_type":"KeyError","exclusive":true,"debounced":false,"replace":true,"fair":"customer",
-    "own":["max_attempts"],
+    "own":["max_attempts"],"detached":true,
 
     "turn":11,"not_before":12,"delay":13,"waited":14,"progress":true,"from":"w1",
     "assigned_attempt":15,"unstarted":true,"apart":16,"offer":true,"ordinary":true,"ended":true,
@@ -30,6 +30,7 @@ const JOB: &str = r#"{
     "last":{"cause":"failed","reason":"no route","trace":"line 1"},
     "last_error_type":{"name":"OSError","crc":3504787198},
     "failed_on":["w2"],"declined_by":{"w3":21},"letter_version":22,
+    "with_workflow":true,"repeatable":true,
 
     "cancelled":{"reason":"obsolete","by":"cancellation","at":23,"then":"retry","max":null},
     "later":24
@@ -63,6 +64,7 @@ fn options() -> StoredOptions {
         replaces: true,
         fairness_key: "customer".into(),
         own: Some(option_set::Inheritable::MaxAttempts.into()),
+        detached: true,
     }
 }
 
@@ -96,6 +98,8 @@ fn history() -> History {
         failed_on: vec!["w2".into()],
         declined_by: [("w3".into(), 21)].into(),
         letter_version: 22,
+        with_workflow: true,
+        repeatable: true,
     };
     let failure =
         LastFailure { cause: Cause::Failed, reason: "no route".into(), trace: "line 1".into() };
@@ -140,6 +144,9 @@ fn each_flag_of_a_job_keeps_its_key() {
         ("ordinary", |head| head.scheduling.ordinary = true),
         ("ended", |head| head.scheduling.ended = true),
         ("alone", |head| head.scheduling.needs_own_process = true),
+        ("detached", |head| head.options.detached = true),
+        ("with_workflow", |head| head.history.with_workflow = true),
+        ("repeatable", |head| head.history.repeatable = true),
     ];
     for (key, set) in flags {
         let mut head = JobHead::default();

@@ -234,6 +234,7 @@ pub(crate) fn end_of_replaced(successor: Option<&JobId>) -> Settlement {
         Some(successor) => Settlement::Forwarded(successor),
         None => Settlement::Failed(AttemptFailure {
             cause: Cause::Cancelled,
+            is_replaced: true,
             error_type: Some(String::new()),
             ..Failure::fatal("a later job with its key has replaced it").into()
         }),

@@ -22,7 +22,7 @@ use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Outcome, Stat};
 use tokio::sync::Mutex;
 
-pub(crate) use self::commit::{commit_settlement, expire_waiting_job, is_conflict_at};
+pub(crate) use self::commit::{commit_settlement, is_conflict_at};
 use self::commit::{find_dead_letter, log_dead_letter};
 pub use self::ending::Failure;
 pub(crate) use self::ending::{AttemptFailure, Misfit, Settlement};
@@ -38,6 +38,7 @@ use crate::jobs::layout::{Creator, Layout};
 use crate::jobs::model::return_reason::ReturnReason;
 use crate::jobs::read::clock::now;
 use crate::jobs::read::locate::locate;
+use crate::jobs::record::compact::CompactId;
 use crate::jobs::record::{Cause, DeadHead, JobHead, JobId, ResultHead};
 use crate::jobs::settle::job_log;
 use crate::jobs::settle::marked::MarkedJob;
@@ -54,6 +55,10 @@ const MAX_CONFLICT_RETRIES: u32 = 8;
 /// A version that no assignment reaches. It stands for the version of one that has a mark.
 const MARKED_VERSION: i32 = i32::MAX;
 
+/// Cancels the output that a handler has returned after its job was cancelled with its workflow.
+pub(crate) type LateOutputHandler =
+    for<'a> fn(&'a Client, &'a Layout, &'a MarkedJob, CompactId) -> BoxFuture<'a, ()>;
+
 /// A job that is assigned to a worker, tied to the session that received it. Clones share their
 /// state.
 #[derive(Clone, Debug)]
@@ -68,6 +73,9 @@ pub(crate) struct HeldJob {
     pub(crate) czxid: i64,
     /// The reason for returning the job, once the worker has decided to do so.
     pub(crate) return_reason: Option<ReturnReason>,
+    /// Set if a [`Settlement::Forwarded`] comes from the handler. It is called before the
+    /// assignment ends, so that neither a retry nor the next job of the key can find those jobs.
+    pub(crate) on_late_output: Option<LateOutputHandler>,
     /// The version that the assignment's znode had when it was read.
     version: i32,
     /// Combines the first try of a claim's settlement with the session's other writes.
@@ -127,6 +135,7 @@ impl HeldJob {
             payload,
             czxid: stat.czxid,
             return_reason: None,
+            on_late_output: None,
             version: stat.version,
             batcher: None,
             shared: Arc::new(SharedClaimState {
@@ -338,6 +347,12 @@ impl HeldJob {
         state: &mut ClaimState,
         mut marked: MarkedJob,
     ) -> Result<(), Error> {
+        if let (Settlement::Forwarded(output), Some(cancel)) = (settlement, self.on_late_output)
+            && marked.head.history.with_workflow
+        {
+            cancel(client, &self.layout, &marked, *output).await;
+        }
+
         let mut backoff = Backoff::new();
         loop {
             match Box::pin(marked.end(client, &self.layout, &[], true)).await {

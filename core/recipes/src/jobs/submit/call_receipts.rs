@@ -4,8 +4,11 @@
 //! A second write adds the job's ID. If that write is missing, the next attempt searches for the
 //! job, whose submission ID starts with the name of the receipt.
 //!
-//! The znode above a job's receipts has version 0 until the master starts to delete them. Every
-//! submission checks that, so a handler that outlives its job cannot submit anything again.
+//! The znode above a job's receipts has version 0 until its workflow is cancelled, or the master
+//! starts to delete the receipts. Every submission checks the version that it has read, and asks
+//! for the [permission] of the job unless that is 0.
+
+mod permission;
 
 use std::collections::HashSet;
 
@@ -15,16 +18,15 @@ use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Stat};
 
+pub(crate) use self::permission::check_closed;
 use crate::base::bulk::{read_each, split_into_batches, window};
-use crate::base::session::claim_lost;
-use crate::base::znode::none_if_missing;
+use crate::base::znode::{none_if_missing, none_if_unreadable};
 use crate::jobs::layout::listing::FULL_PAGE;
 use crate::jobs::layout::{Creator, Layout};
-use crate::jobs::read::locate::{Location, Presence, locate, presence};
+use crate::jobs::read::locate::{Presence, locate_header, presence};
 use crate::jobs::record::JobId;
-use crate::jobs::record::call_receipt::{parent_of, receipt_of};
+use crate::jobs::record::call_receipt::{job_in_receipt, parent_of, receipt_of};
 use crate::jobs::submit::discards::{Ending, ending};
-use crate::jobs::submit::inputs::keep_ids;
 use crate::jobs::submit::submission::find_by_receipt;
 
 /// The maximum number of receipts that are written concurrently.
@@ -41,26 +43,29 @@ pub(crate) struct CallReceiptStore<'a> {
     pub(crate) parent: &'a JobId,
 }
 
+/// The outcome of [`CallReceiptStore::look_up`].
+pub(crate) struct KnownJobs {
+    /// The job that was submitted with each receipt, or `None` if there is none yet.
+    pub(crate) jobs: Vec<Option<JobId>>,
+    /// The version of the znode above the receipts, which the submission must check.
+    pub(crate) version: i32,
+}
+
 impl CallReceiptStore<'_> {
-    /// Returns the job that was submitted with each receipt, or `None` if there is none yet.
+    /// Finds the jobs of the receipts `names`. `is_detached` is whether all calls are detached.
     ///
     /// # Errors
     /// Returns `CLAIM_LOST` if the parent can no longer submit jobs. Also fails if a request does.
-    pub(crate) async fn look_up(&self, names: &[&str]) -> Result<Vec<Option<JobId>>, Error> {
-        let &CallReceiptStore { client, layout, parent } = self;
-        // An earlier attempt may have written its receipts through another server.
-        let synced = client.sync(layout.root());
-        let folder = client.exists(&layout.receipts_of(parent));
-        none_if_missing(synced.await)?;
-        match folder.await? {
-            Some(stat) if stat.version == 0 => {}
-            Some(_) => return Err(self.ended_error()),
-            None => self.open().await?,
-        }
-
+    pub(crate) async fn look_up(
+        &self,
+        names: &[&str],
+        is_detached: bool,
+    ) -> Result<KnownJobs, Error> {
+        let &CallReceiptStore { client, layout, .. } = self;
+        let version = self.permit(is_detached).await?;
         let paths = names.iter().map(|name| layout.receipt(name)).collect();
         let mut receipts = read_each(client, paths, Client::get).await?;
-        let parse = |data: &Bytes| str::from_utf8(data).ok().and_then(JobId::parse);
+        let parse = |data: &Bytes| job_in_receipt(data);
 
         // A receipt that was created complete names a job that was found by its key. Deleting that
         // job does not delete the receipt.
@@ -85,14 +90,55 @@ impl CallReceiptStore<'_> {
                 since = since.min(stat.czxid);
             }
         }
-        let found = find_by_receipt(client, layout, incomplete, since).await?;
-        self.record(found.iter().map(|(name, job)| (name.clone(), job.clone())).collect()).await;
+        let found = find_by_receipt(client, layout, incomplete, since, version != 0).await?;
 
         let job_of = |(name, receipt): (&&str, &Option<(Bytes, _)>)| {
             let job = parse(&receipt.as_ref()?.0).or_else(|| found.get(*name).cloned());
             job.or_else(|| JobId::parse(DELETED_JOB))
         };
-        Ok(names.iter().zip(&receipts).map(job_of).collect())
+        let mut jobs: Vec<_> = names.iter().zip(&receipts).map(job_of).collect();
+
+        // A retried handler must not receive the parts that were cancelled with it.
+        if version != 0 {
+            let mut checks = Vec::new();
+            for ((name, receipt), job) in names.iter().zip(&receipts).zip(&mut jobs) {
+                if let Some((_, stat)) = receipt {
+                    checks.push(self.drop_if_repeatable(name, stat.version, job));
+                }
+            }
+            let in_flight = window(client, MAX_IN_FLIGHT).div_ceil(4);
+            stream::iter(checks).buffer_unordered(in_flight).try_collect::<()>().await?;
+        }
+
+        let kept = names.iter().zip(&jobs).filter(|(name, _)| found.contains_key(**name));
+        let kept = kept.filter_map(|(name, job)| Some(((*name).to_owned(), job.clone()?)));
+        self.record(kept.collect(), version).await;
+        Ok(KnownJobs { jobs, version })
+    }
+
+    /// Deletes the receipt `name`, which has `version`, if `job` has given it up.
+    async fn drop_if_repeatable(
+        &self,
+        name: &str,
+        version: i32,
+        job: &mut Option<JobId>,
+    ) -> Result<(), Error> {
+        let &CallReceiptStore { client, layout, .. } = self;
+        let Some(id) = job.clone() else { return Ok(()) };
+        let found = none_if_unreadable(locate_header(client, layout, &id).await)?.flatten();
+        if found.is_some_and(|found| found.decode(id).is_repeatable()) {
+            self.delete(name, version).await?;
+            *job = None;
+        }
+        Ok(())
+    }
+
+    /// Deletes a receipt. If it has changed, the submission that follows finds that out.
+    async fn delete(&self, name: &str, version: i32) -> Result<(), Error> {
+        match self.client.delete(&self.layout.receipt(name), version).await {
+            Err(error) if !error.is(NoNode) && !error.is(BadVersion) => Err(error),
+            _ => Ok(()),
+        }
     }
 
     /// Deletes the receipt `name` if `job` has been deleted without succeeding.
@@ -106,61 +152,30 @@ impl CallReceiptStore<'_> {
         if presence(client, layout, &job).await? == Presence::Gone
             && ending(client, layout, &job).await? == Ending::Discarded
         {
-            match client.delete(&layout.receipt(name), 0).await {
-                Err(error) if !error.is(NoNode) && !error.is(BadVersion) => return Err(error),
-                _ => *receipt = None,
-            }
+            self.delete(name, 0).await?;
+            *receipt = None;
         }
         Ok(())
     }
 
-    /// Creates the znode above the receipts while the parent is assigned to a worker.
-    async fn open(&self) -> Result<(), Error> {
-        let &CallReceiptStore { client, layout, parent } = self;
-        let Some(Location::Assigned { worker, .. }) = locate(client, layout, parent).await? else {
-            return Err(self.ended_error());
-        };
-        // Receipts know their parent and their jobs by ID, so a replay must not change one.
-        keep_ids(client, layout).await?;
-        let creator = layout.creator(client).await?;
-        creator.ensure_znodes(client, &[layout.receipts()]).await?;
-        let ops = vec![
-            MultiOp::Check { path: layout.assignment(&worker, parent), version: -1 },
-            creator.persistent_op(layout.receipts_of(parent), Bytes::new()),
-        ];
-        match client.multi(ops).await {
-            Err(error) if error.is(NoNode) && error.op_index() == Some(0) => {
-                Err(self.ended_error())
-            }
-            Err(error) if !error.is(NodeExists) => Err(error),
-            _ => Ok(()),
-        }
-    }
-
-    fn ended_error(&self) -> Error {
-        let CallReceiptStore { layout, parent, .. } = self;
-        let message = format!("job {parent} has submit_once and is no longer running");
-        claim_lost(&layout.receipts_of(parent), message)
-    }
-
     /// Writes the ID of each job to its receipt. After a failure, the next attempt repairs it.
-    pub(crate) async fn record(&self, jobs: Vec<(String, JobId)>) {
+    pub(crate) async fn record(&self, jobs: Vec<(String, JobId)>, version: i32) {
         let write = |(name, job): (String, JobId)| async move {
-            if let Err(error) = self.write(&name, &job).await {
+            if let Err(error) = self.write(&name, &job, version).await {
                 tracing::debug!(%error, task = %job, "cannot write the job ID to its receipt");
             }
         };
         stream::iter(jobs).for_each_concurrent(window(self.client, MAX_IN_FLIGHT), write).await;
     }
 
-    async fn write(&self, name: &str, job: &JobId) -> Result<(), Error> {
+    async fn write(&self, name: &str, job: &JobId, version: i32) -> Result<(), Error> {
         let &CallReceiptStore { client, layout, .. } = self;
         let data = Bytes::from(job.to_string());
         match client.set(&layout.receipt(name), data.clone(), -1).await {
             // The submission has returned an existing job with the same key.
             Err(error) if error.is(NoNode) => {
                 let creator = layout.creator(client).await?;
-                client.multi(creation_ops(&creator, layout, name, data)).await.map(drop)
+                client.multi(creation_ops(&creator, layout, name, data, version)).await.map(drop)
             }
             written => written.map(drop),
         }
@@ -191,13 +206,25 @@ impl CallReceiptStore<'_> {
 }
 
 /// Returns the operations that create the receipt of the submission `id`, if it needs one.
-pub(crate) fn receipt_ops(creator: &Creator, layout: &Layout, id: &str) -> Vec<MultiOp> {
-    receipt_of(id).map(|name| creation_ops(creator, layout, name, Bytes::new())).unwrap_or_default()
+pub(crate) fn receipt_ops(
+    creator: &Creator,
+    layout: &Layout,
+    id: &str,
+    version: i32,
+) -> Vec<MultiOp> {
+    let ops = |name| creation_ops(creator, layout, name, Bytes::new(), version);
+    receipt_of(id).map(ops).unwrap_or_default()
 }
 
-fn creation_ops(creator: &Creator, layout: &Layout, name: &str, job: Bytes) -> Vec<MultiOp> {
-    let check = parent_of(name)
-        .map(|parent| MultiOp::Check { path: layout.receipts_of(&parent), version: 0 });
+fn creation_ops(
+    creator: &Creator,
+    layout: &Layout,
+    name: &str,
+    job: Bytes,
+    version: i32,
+) -> Vec<MultiOp> {
+    let check =
+        parent_of(name).map(|parent| MultiOp::Check { path: layout.receipts_of(&parent), version });
     check.into_iter().chain([creator.persistent_op(layout.receipt(name), job)]).collect()
 }
 
@@ -210,15 +237,19 @@ pub(crate) fn is_receipt_conflict(layout: &Layout, error: &Error) -> bool {
         && error.path().is_some_and(is_receipt)
 }
 
-/// Returns the operation that deletes the receipt of the submission `id`, if there is one.
+/// Returns the operation that deletes the receipt of `job`, whose submission ID is `id`.
 ///
 /// It accompanies the deletion of a job that has no result, so that the parent's next attempt
 /// submits that job again.
 pub(crate) async fn receipt_deletion(
     client: &Client,
     layout: &Layout,
+    job: &JobId,
     id: &str,
 ) -> Result<Option<MultiOp>, Error> {
     let Some(path) = receipt_of(id).map(|name| layout.receipt(name)) else { return Ok(None) };
-    Ok(client.exists(&path).await?.map(|_| MultiOp::delete(path, -1)))
+    let found = none_if_missing(client.get(&path).await)?;
+    // If the job was cancelled with its workflow, the receipt may name its successor by now.
+    let is_own = found.is_some_and(|(data, _)| job_in_receipt(&data).is_none_or(|it| it == *job));
+    Ok(is_own.then(|| MultiOp::delete(path, -1)))
 }

@@ -26,6 +26,7 @@ use crate::base::retry::retry_on_disconnect;
 use crate::base::session::{ErrorClass, classify};
 use crate::base::znode::none_if_missing;
 use crate::jobs::layout::Layout;
+use crate::jobs::record::compact::CompactId;
 use crate::jobs::record::{JobId, is_default};
 use crate::jobs::submit::submission::{Numbering, is_issued};
 
@@ -123,6 +124,19 @@ pub(crate) async fn has_succeeded(
     job: &JobId,
 ) -> Result<bool, Error> {
     Ok(ending(client, layout, job).await? == Ending::Succeeded)
+}
+
+/// Keeps those of `jobs` that are known to have succeeded. All must have existed, and be absent.
+pub(crate) async fn retain_succeeded(
+    client: &Client,
+    layout: &Layout,
+    jobs: &mut Vec<CompactId>,
+) -> Result<(), Error> {
+    if !jobs.is_empty() {
+        let list = Discards::read(client, layout).await?.map(|(list, _)| list);
+        jobs.retain(|job| list.as_ref().is_some_and(|it| !it.contains(job.expand().sequence())));
+    }
+    Ok(())
 }
 
 /// Adds jobs to the list of one queue. Concurrent calls share a write.

@@ -125,6 +125,8 @@ pub(crate) struct Submission<'a> {
     repeats: Vec<Repeat>,
     replacements: BTreeMap<usize, Replacement>,
     row_receipts: RowReceipts,
+    /// The version that the parent znode of the jobs' call receipts must have.
+    receipts_version: i32,
     /// The jobs that exist because of their key, and whose rows still need receipts.
     adopted: Vec<usize>,
     /// The requests whose reply was lost.
@@ -202,6 +204,7 @@ impl<'a> Submission<'a> {
             repeats,
             replacements: BTreeMap::new(),
             row_receipts: RowReceipts::default(),
+            receipts_version: 0,
             adopted: Vec::new(),
             lost: Vec::new(),
             admitted: 0,
@@ -235,6 +238,11 @@ impl<'a> Submission<'a> {
     /// receipt exists or a reply is lost.
     pub(crate) fn with_row_receipts(self, row_receipts: RowReceipts) -> Submission<'a> {
         Submission { row_receipts, ..self }
+    }
+
+    /// Creates jobs with call receipts only while the parent znode of those has this version.
+    pub(crate) fn with_receipts_version(self, receipts_version: i32) -> Submission<'a> {
+        Submission { receipts_version, ..self }
     }
 
     /// Sets whether only the caller polls the submission while it waits for its last replies. This

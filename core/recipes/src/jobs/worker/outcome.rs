@@ -41,6 +41,9 @@ pub enum HandlerOutcome {
     /// The handler was asked to stop, and may have done only part of its work. The attempt does not
     /// count, but a job with only one attempt fails.
     Stopped,
+    /// The handler was asked to stop, and then returned the output of this job. That counts as
+    /// [`HandlerOutcome::Stopped`], but the output is cancelled if the handler's workflow was.
+    StoppedWithOutput(JobId),
     /// The handler did not run, because the payload does not fit it. See [`HostHandle::decline`].
     Declined {
         /// The reason, which is stored if no other worker can run the job.
@@ -51,6 +54,14 @@ pub enum HandlerOutcome {
 }
 
 impl HandlerOutcome {
+    /// Returns the job whose output the handler has returned, if there is one.
+    pub fn output(&self) -> Option<&JobId> {
+        match self {
+            HandlerOutcome::Forwarded(job) | HandlerOutcome::StoppedWithOutput(job) => Some(job),
+            _ => None,
+        }
+    }
+
     /// Returns the settlement of the job. A declined job must have no other worker left to try.
     pub(crate) fn into_settlement(self) -> Settlement {
         match self {
@@ -63,7 +74,9 @@ impl HandlerOutcome {
                 let delay_ms = delay.filter(|_| failure.retryable).map(millis);
                 Settlement::Failed(AttemptFailure { trace, error_type, delay_ms, ..failure.into() })
             }
-            HandlerOutcome::GivenBack | HandlerOutcome::Stopped => Settlement::Declined,
+            HandlerOutcome::GivenBack
+            | HandlerOutcome::Stopped
+            | HandlerOutcome::StoppedWithOutput(_) => Settlement::Declined,
             HandlerOutcome::Declined { fallback: payload @ Some(_), .. } => {
                 let misfit = Misfit { declined_by: BTreeMap::new(), payload, delay_ms: 0 };
                 Settlement::Unfit(Box::new(misfit))
@@ -113,6 +126,9 @@ pub enum HandlerEnding {
         /// that or has not been called.
         #[serde(default)]
         may_restart: bool,
+        /// The ID of the job whose output a stopped handler has returned.
+        #[serde(rename = "task", skip_serializing_if = "Option::is_none")]
+        output: Option<String>,
     },
 }
 
@@ -131,8 +147,11 @@ impl From<HandlerEnding> for HandlerOutcome {
                     delay: delay_ms.map(Duration::from_millis),
                 }
             }
-            HandlerEnding::GiveBack { may_restart: true } => HandlerOutcome::GivenBack,
-            HandlerEnding::GiveBack { may_restart: false } => HandlerOutcome::Stopped,
+            HandlerEnding::GiveBack { may_restart: true, .. } => HandlerOutcome::GivenBack,
+            HandlerEnding::GiveBack { may_restart: false, output } => {
+                let output = output.as_deref().and_then(JobId::parse);
+                output.map_or(HandlerOutcome::Stopped, HandlerOutcome::StoppedWithOutput)
+            }
         }
     }
 }
@@ -148,7 +167,13 @@ impl HostHandle {
             HandlerOutcome::Declined { reason, fallback } => {
                 self.decline(held, reason, fallback).await.map(drop)
             }
-            HandlerOutcome::Stopped => self.settle_stopped(held, WORKER_STOPS).await,
+            // The mark takes the place of this settlement, and decides what becomes of the output.
+            HandlerOutcome::StoppedWithOutput(output) if self.is_cancelled(held) => {
+                self.settle(held, HandlerOutcome::Forwarded(output).into_settlement()).await
+            }
+            HandlerOutcome::Stopped | HandlerOutcome::StoppedWithOutput(_) => {
+                self.settle_stopped(held, WORKER_STOPS).await
+            }
             outcome => self.settle(held, outcome.into_settlement()).await,
         }
     }

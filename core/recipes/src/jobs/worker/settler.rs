@@ -18,6 +18,7 @@ use tokio::task::coop::unconstrained;
 
 use crate::base::bulk::Batches;
 use crate::base::session::{ErrorClass, classify, wait_for_stop};
+use crate::jobs::manage::cancellation::workflow::cancel_late_output;
 use crate::jobs::settle::job_log;
 use crate::jobs::settle::settlement::{Failure, HeldJob, Settlement};
 use crate::jobs::worker::held_jobs::HeldJobs;
@@ -161,7 +162,10 @@ impl Settler {
 
     /// Settles one job. `doubt` is the error of a batch that may already have done so.
     async fn settle_alone(&self, request: SettlementRequest, doubt: Option<Error>) {
-        let SettlementRequest { held_job, client, settlement, on_rejection, reply } = request;
+        let SettlementRequest { mut held_job, client, settlement, on_rejection, reply } = request;
+        if matches!(settlement, Settlement::Forwarded(_)) {
+            Arc::make_mut(&mut held_job).on_late_output = Some(cancel_late_output);
+        }
         let outcome = self.settle(&held_job, &client, &settlement, doubt).await;
 
         let rejection = outcome.as_ref().err().filter(|error| is_rejection(error));

@@ -309,7 +309,8 @@ impl Queues {
     async fn compare(&mut self) {
         let all = JobQuery::default();
         let range = PageRange { after: None, is_descending: false, limit: 1_000 };
-        self.jobs = self.model_ids.describe(self.model.jobs(&all, &range).expect("a valid range"));
+        let listed = self.model.jobs(&all, None, &range).expect("a valid range");
+        self.jobs = self.model_ids.describe(listed);
         assert_eq!(Vec::from_iter(self.ready.clone()), self.in_state("waiting"), "ready jobs");
         let deadline = Instant::now() + Duration::from_secs(20);
         loop {

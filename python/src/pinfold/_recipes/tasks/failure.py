@@ -50,6 +50,11 @@ class GiveBack(Exception):  # noqa: N818 - the name is an instruction to the wor
 class Stopped(GiveBack):
     """Raised after a handler has stopped on request. A task with only one attempt then fails."""
 
+    def __init__(self, output: str | None = None) -> None:
+        super().__init__()
+        self.output = output
+        """The job whose output the handler has returned, if there is one."""
+
 
 class Forward(Exception):  # noqa: N818 - the name is an instruction to the worker
     """Raised after a handler has returned the output of ``task``, with which its own task ends."""
@@ -83,8 +88,10 @@ def ending_of(error: BaseException, unlisted: BaseException | None = None) -> En
     decisive = _decisive(error, unlisted)
     if isinstance(decisive, Forward):
         return {"type": "forward", "task": decisive.task}
+    if isinstance(decisive, Stopped):
+        return {"type": "give_back", "may_restart": False, "task": decisive.output}
     if isinstance(decisive, GiveBack):
-        return {"type": "give_back", "may_restart": not isinstance(decisive, Stopped)}
+        return {"type": "give_back", "may_restart": True}
     if isinstance(decisive, Declined):
         reason = failure_reason(Fatal(decisive))
         ending = {"type": "failed", "reason": reason, "trace": "", "retryable": False}

@@ -48,7 +48,7 @@ pub(super) fn describe(letter: &DeadLetter) -> String {
 }
 
 /// Formats a payload as text. JSON loses its whitespace, in which Python stores its type labels.
-fn arguments(payload: &[u8]) -> String {
+pub(super) fn arguments(payload: &[u8]) -> String {
     match std::str::from_utf8(payload) {
         Ok(text) => compact_json(text).unwrap_or_else(|| text.to_owned()),
         Err(_) => format!("{} (hexadecimal)", escape::hex(payload)),

@@ -97,6 +97,11 @@ pub(crate) struct Cancel {
     /// Sets the reason that is recorded in the dead letter.
     #[arg(long, default_value = "cancelled from the command line")]
     reason: String,
+    /// Also cancels every unfinished job that only one of these jobs needs. This works on a job
+    /// that has failed or was cancelled too, and exits with status 1 only if nothing is left to
+    /// cancel.
+    #[arg(long)]
+    workflow: bool,
     #[command(flatten)]
     session: QueueSession,
 }
@@ -258,8 +263,17 @@ pub(crate) async fn cancel(arguments: &Cancel) -> Result<u8, Failure> {
     with_queue(&arguments.session, &arguments.root, async |queue| {
         let mut status = 0;
         let progress = Progress::counting("cancelling jobs", Some(jobs.len()));
-        let cancels = stream::iter(&jobs).map(|job| queue.cancel(job, &arguments.reason));
-        let mut outcomes = cancels.buffered(MAX_CANCELS_IN_FLIGHT).zip(stream::iter(&jobs));
+        let cancel = async |job| {
+            if arguments.workflow {
+                queue.cancel_workflow(job, &arguments.reason).await
+            } else {
+                queue.cancel(job, &arguments.reason).await
+            }
+        };
+        // Workflows that were cancelled side by side could each spare a job for the other.
+        let in_flight = if arguments.workflow { 1 } else { MAX_CANCELS_IN_FLIGHT };
+        let cancels = stream::iter(&jobs).map(cancel);
+        let mut outcomes = cancels.buffered(in_flight).zip(stream::iter(&jobs));
         while let Some((is_cancelled, job)) = outcomes.next().await {
             progress.add(1);
             if !is_cancelled? {

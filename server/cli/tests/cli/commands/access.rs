@@ -28,6 +28,7 @@ const SEARCH: &str = "search:secret";
 const CALLS: &[(&str, &str)] = &[
     ("ls", ""),
     ("counts", ""),
+    ("jobs", ""),
     ("metrics", ""),
     ("find", "order-1"),
     ("status", "t-0000000000"),

@@ -155,10 +155,11 @@ impl RetentionSweep {
     /// Returns the operation that deletes the receipt of a dead letter. A result keeps its receipt.
     pub(super) async fn receipt_deletion(
         &self,
+        job: &JobId,
         record: &RecordHead,
     ) -> Result<Option<MultiOp>, Error> {
         let id = record.job.as_ref().map_or("", |job| &job.id);
-        receipt_deletion(&self.client, &self.layout, id).await
+        receipt_deletion(&self.client, &self.layout, job, id).await
     }
 
     /// Returns `false` if the znode at `path` is known to have no children.
@@ -285,7 +286,7 @@ impl RetentionSweep {
         let job = record.job.expand();
         let mut ops = vec![MultiOp::delete(kind.path(&self.layout, &job), record.stat.version)];
         let Some(head) = &record.head else { return Ok((ops, None)) };
-        ops.extend(self.receipt_deletion(head).await?);
+        ops.extend(self.receipt_deletion(&job, head).await?);
         let (key_ops, key) = self.key_release(&job, head).await?;
         ops.extend(key_ops);
         Ok((ops, key))

@@ -131,7 +131,7 @@ impl<'a> Exclusion<'a> {
             let has_key = matches!(&found, Some((_, Some(holder))) if *holder == letter.job);
             if needs_own_key(letter) && !has_key {
                 // A replaced job returns without its key, and takes the outcome of its successor.
-                return Ok(if letter.head.superseded {
+                return Ok(if may_be_superseded(letter) {
                     Err(Obstacle::Superseded)
                 } else {
                     Ok(Reservation::default())
@@ -190,7 +190,12 @@ impl<'a> Exclusion<'a> {
 
 /// Returns `true` if the job may only run again while its key still names it.
 fn needs_own_key(letter: &DeadJob) -> bool {
-    letter.head.superseded || letter.head.job.as_ref().is_some_and(|job| job.options.replaces)
+    may_be_superseded(letter) || letter.head.job.as_ref().is_some_and(|job| job.options.replaces)
+}
+
+/// Returns `true` if a job that takes the key of this one also takes over its work.
+fn may_be_superseded(letter: &DeadJob) -> bool {
+    letter.head.superseded || (letter.head.is_repeatable() && !key_of(letter).is_empty())
 }
 
 fn key_of(letter: &DeadJob) -> &str {

@@ -70,6 +70,8 @@ async fn attempt(
         };
 
     marked.mark.sequel = Sequel::Retry;
+    marked.head.history.with_workflow = false;
+    marked.head.history.repeatable = false;
     ops.extend(marked.write_ops(layout));
     bulk::multi(client, ops).await.inspect_err(|error| {
         if error.outcome() == Outcome::MaybeApplied {

@@ -129,6 +129,7 @@ mod tests {
             submit_once: true,
             own: Some(OptionSet::EMPTY),
             aliases: Vec::new(),
+            detached: false,
             receipt: String::new(),
         };
         let json = r#"{
@@ -142,6 +143,11 @@ mod tests {
             "fairness_key":"customer","submit_once":true,"own":[]
         }"#;
         assert_column(&options, json);
+    }
+
+    #[test]
+    fn row_does_not_store_detached() {
+        assert_eq!(TaskOptions::new().detached(true).to_column(), "{}");
     }
 
     #[test]

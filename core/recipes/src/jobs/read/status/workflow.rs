@@ -1,38 +1,64 @@
 //! Reads the jobs of a workflow, and the other jobs that wait for them.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use futures::future::{join, join_all};
+use futures::future::{join_all, join3};
 use pinfold_client::Error;
 
 use super::{MAX_IN_FLIGHT, StateReader};
 use crate::base::SyncBoxFuture;
 use crate::base::bulk::window;
+use crate::base::retry::retry_on_disconnect;
 use crate::base::znode::none_if_unreadable;
+use crate::jobs::layout::listing::{FULL_PAGE, Listing};
 use crate::jobs::model::job::{FoundJob, PLACES, Place};
-use crate::jobs::model::workflow::{Demand, Workflow};
+use crate::jobs::model::workflow::Workflow;
+use crate::jobs::model::workflow::unneeded::Demand;
+use crate::jobs::read::receipts::{ReceiptsByHandler, has_receipts, list_receipts, parts_in};
 use crate::jobs::read::scan::{ListedPlace, Scan};
 use crate::jobs::record::JobId;
 use crate::jobs::record::compact::CompactId;
 
 impl StateReader {
-    /// Reads `root` and everything that it depends on, after all completed writes.
-    pub(crate) fn workflow(&self, root: CompactId) -> SyncBoxFuture<'_, Result<Workflow, Error>> {
+    /// Reads the workflow of `root`, after all completed writes.
+    pub(crate) async fn workflow(&self, root: CompactId) -> Result<Workflow, Error> {
+        let mut workflow = Workflow::new(root);
+        self.read_workflow(&mut workflow).await.map(|_| workflow)
+    }
+
+    /// Adds the unread jobs to `workflow`. Returns the receipts of each handler that has one
+    /// without a job ID, whose part is then missing.
+    pub(crate) fn read_workflow<'a>(
+        &'a self,
+        workflow: &'a mut Workflow,
+    ) -> SyncBoxFuture<'a, Result<ReceiptsByHandler, Error>> {
         Box::pin(async move {
-            let (synced, has_pages) = join(self.sync(), self.has_pages()).await;
+            let StateReader { client, layout, .. } = self;
+            let (synced, has_pages, has_receipts) =
+                join3(self.sync(), self.has_pages(), has_receipts(client, layout)).await;
             synced?;
-            let mut workflow = Workflow::new(root);
+            let has_receipts = has_receipts?;
+
+            let mut incomplete = Vec::new();
             loop {
                 let unread = workflow.take_unread().into_iter().map(CompactId::expand).collect();
-                let mut level = Level { reader: self, workflow: &mut workflow, unread };
+                let mut level = Level { reader: self, workflow, unread };
                 if level.unread.is_empty() {
-                    return Ok(workflow);
+                    return Ok(incomplete);
                 }
                 if has_pages {
                     level.scan(&PLACES).await?;
                 } else {
                     level.read_directly().await?;
+                }
+
+                let handlers = if has_receipts { workflow.take_handlers() } else { Vec::new() };
+                for (handler, receipts) in list_receipts(client, layout, handlers).await? {
+                    workflow.set_parts(handler, parts_in(&receipts));
+                    if receipts.iter().any(|receipt| receipt.job.is_none()) {
+                        incomplete.push((handler, receipts));
+                    }
                 }
             }
         })
@@ -52,6 +78,39 @@ impl StateReader {
             }
         }
         scan.finish().map(|()| demand)
+    }
+
+    /// Adds the parts of every unfinished job to `demand`, except those of the root of `workflow`.
+    pub(crate) async fn add_parts_of_others(
+        &self,
+        workflow: &Workflow,
+        demand: &mut Demand,
+    ) -> Result<(), Error> {
+        let StateReader { client, layout, .. } = self;
+        let list = || Listing::ascending(layout.receipts(), FULL_PAGE).collect(client);
+        let listed = none_if_unreadable(retry_on_disconnect(client, list).await)?;
+        let mut handlers = listed.unwrap_or_default();
+        handlers.retain(|job| CompactId::of(job) != Some(workflow.root()));
+
+        let mut heads = BTreeMap::new();
+        let places = [Place::Waiting, Place::Assigned];
+        let mut scan = Scan::new(client, layout, &places).among(handlers);
+        while let Some(page) = scan.next_page().await? {
+            for batch in page.chunks(window(client, MAX_IN_FLIGHT)) {
+                for job in scan.read_jobs(batch).await? {
+                    if job.may_have_parts() && !job.is_cancelled() {
+                        heads.extend(CompactId::of(&job.id).map(|id| (id, job.head)));
+                    }
+                }
+            }
+        }
+        scan.finish()?;
+
+        let handlers = heads.keys().copied().collect();
+        for (handler, receipts) in list_receipts(client, layout, handlers).await? {
+            demand.add_parts(handler, &heads[&handler], &parts_in(&receipts));
+        }
+        Ok(())
     }
 }
 

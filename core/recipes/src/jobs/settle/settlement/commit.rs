@@ -7,12 +7,9 @@ use pinfold_client::{Client, Error, MultiOp, MultiResult};
 use crate::base::bulk;
 use crate::base::payload::decode;
 use crate::base::session::{ErrorClass, classify};
-use crate::base::znode::none_if_missing;
 use crate::jobs::layout::Layout;
-use crate::jobs::read::clock::now;
-use crate::jobs::record::{Cause, DeadHead, JobHead, JobId};
+use crate::jobs::record::{Cause, DeadHead, JobId};
 use crate::jobs::settle::failure_job::commit_with_failure_job;
-use crate::jobs::settle::new_dead_letter::{NewDeadLetter, last_trace};
 
 /// Runs a multi that settles a job. Every dead letter is created here, so this function also adds
 /// the submission of the job's `on_failure` job.
@@ -89,47 +86,4 @@ pub(crate) fn is_conflict_at(error: &Error, index: usize) -> bool {
     classify(error) == ErrorClass::Rejected
         && error.op_index() == Some(index)
         && matches!(error.kind(), Protocol(NoNode | BadVersion))
-}
-
-/// Creates the dead letter for a job that has missed its start deadline. Does nothing if the job
-/// has been assigned or modified since it was read at `version`.
-pub(crate) async fn expire_waiting_job(
-    client: &Client,
-    layout: &Layout,
-    check: Option<MultiOp>,
-    job: &JobId,
-    version: i32,
-) -> Result<(), Error> {
-    let path = layout.job(job);
-    let found = none_if_missing(bulk::get(client, &path).await)?;
-    let Some((data, stat)) = found.filter(|(_, stat)| stat.version == version) else {
-        return Ok(());
-    };
-    let Ok((head, payload)) = decode::<JobHead>(&data) else { return Ok(()) };
-
-    let creator = layout.creator(client).await?;
-    let letter = NewDeadLetter {
-        job,
-        head: &head,
-        payload: &payload,
-        worker: "",
-        cause: Cause::Deadline,
-        reason: &format!(
-            "no worker took it within {} ms",
-            head.options.timeouts.schedule_to_start_ms
-        ),
-        trace: last_trace(&head),
-        error_type: None,
-        by: String::new(),
-        now_ms: now(client),
-    };
-
-    let mut ops: Vec<MultiOp> = check.into_iter().collect();
-    let at = ops.len();
-    ops.push(MultiOp::Delete { path, version: stat.version });
-    ops.extend(letter.ops(&creator, layout));
-    match commit_settlement(client, layout, job, ops).await {
-        Err(error) if !is_conflict_at(&error, at) => Err(error),
-        _ => Ok(()),
-    }
 }

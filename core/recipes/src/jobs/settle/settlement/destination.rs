@@ -10,6 +10,7 @@ use crate::jobs::layout::{Creator, Layout};
 use crate::jobs::model::isolation::{apart_ms, can_hide_crash};
 use crate::jobs::record::arguments::KeptArguments;
 use crate::jobs::record::error_type::truncate_error_type;
+use crate::jobs::record::links::Links;
 use crate::jobs::record::{
     Cause, History, JobHead, JobId, LastFailure, ResultHead, Scheduling, truncate_reason,
     truncate_trace,
@@ -120,9 +121,13 @@ impl HeldJob {
             return creator.job_ops(self.layout.job(&self.job), &next, &self.payload);
         }
 
+        let mut head = head.clone();
+        if failure.is_replaced {
+            head.options.links = head.options.links.with_failure_job_of(&Links::default());
+        }
         let letter = NewDeadLetter {
             job: &self.job,
-            head,
+            head: &head,
             payload: &self.payload,
             worker: &self.worker,
             cause: failure.cause,

@@ -122,6 +122,8 @@ pub(crate) struct AttemptFailure {
     pub(crate) is_supervised: bool,
     /// Whether this is the [short form](AttemptFailure::shortened) of a failure.
     pub(crate) is_short: bool,
+    /// Whether a later job has done this one's work, so that no `on_failure` job is submitted.
+    pub(crate) is_replaced: bool,
 }
 
 impl AttemptFailure {
@@ -137,6 +139,7 @@ impl AttemptFailure {
             delay_ms: None,
             is_supervised: false,
             is_short: false,
+            is_replaced: false,
         }
     }
 

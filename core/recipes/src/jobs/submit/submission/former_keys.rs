@@ -51,7 +51,8 @@ impl Duplicate<'_> {
         }
         Ok(match self.decide(&job).await? {
             ReusePlan::TakeOver { follows: None } => {
-                matches!(presence(client, layout, &job).await?, Presence::Dead(_))
+                let presence = presence(client, layout, &job).await?;
+                matches!(presence, Presence::Dead(_) | Presence::Repeatable)
             }
             _ => true,
         })

@@ -108,7 +108,7 @@ impl Submission<'_> {
         {
             let (head, payload) = &self.items[index];
             let create = creator.new_job_op(path.clone(), head, payload);
-            let receipt = receipt_ops(creator, self.layout, &head.id);
+            let receipt = receipt_ops(creator, self.layout, &head.id, self.receipts_version);
             let sizes = receipt.iter().chain([&create]).map(|op| self.client.multi_op_size(op));
             bytes += sizes.sum::<usize>() + key_bytes(self.layout, head);
             bytes += self.row_receipts.size_of(creator, &self.client, index);
@@ -155,7 +155,8 @@ impl Submission<'_> {
     /// Builds the request for the next replacement, and removes it from `replacements`.
     pub(super) fn next_replacement(&mut self, creator: &Creator) -> Option<Draft> {
         let (index, Replacement { job, key, mut ops }) = self.replacements.pop_first()?;
-        ops.extend(receipt_ops(creator, self.layout, &self.items[index].0.id));
+        let id = &self.items[index].0.id;
+        ops.extend(receipt_ops(creator, self.layout, id, self.receipts_version));
         ops.extend(self.row_receipts.ops(creator, &self.client, [index].into_iter()));
         let contents = Contents { jobs: vec![(index, Some(key))], replaced: Some(job), floor: 0 };
         Some(Draft { contents, ops })

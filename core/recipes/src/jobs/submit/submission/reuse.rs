@@ -132,6 +132,7 @@ impl Duplicate<'_> {
                 Presence::Gone if !is_planted(client, Failpoint::TrustDanglingKey) => {
                     ReusePlan::TakeOver { follows: CompactId::of(job) }
                 }
+                Presence::Repeatable => ReusePlan::TakeOver { follows: CompactId::of(job) },
                 Presence::Dead(stat) => self.decide_for_failed(job, stat).await?,
                 _ => ReusePlan::Keep,
             });
@@ -141,10 +142,13 @@ impl Duplicate<'_> {
             return Ok(ReusePlan::TakeOver { follows: None });
         };
         let replacement = self.replacement(job, &found).await?;
-        let sequel = found.marked(job).map(|marked| marked.mark.sequel);
+        let marked = found.marked(job);
+        let is_repeatable = marked.as_ref().is_some_and(|marked| marked.head.history.repeatable);
+        let sequel = marked.map(|marked| marked.mark.sequel);
         let decision = match (&replacement, &found, sequel) {
             (Some(_), ..) => policy.decide(HolderStage::Unstarted),
             (_, _, Some(Sequel::Forget | Sequel::Purge)) => KeyDecision::TakeOver,
+            (_, _, Some(Sequel::Letter)) if is_repeatable => KeyDecision::TakeOver,
             (_, Location::Done(..) | Location::Dead(..), _) | (_, _, Some(Sequel::Letter)) => {
                 policy.decide(HolderStage::Finished)
             }

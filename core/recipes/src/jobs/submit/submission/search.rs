@@ -3,6 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::ops::{ControlFlow, Range};
 
+use pinfold_client::ErrorCode::NoAuth;
 use pinfold_client::{Client, Error};
 
 use crate::base::payload::decode;
@@ -28,21 +29,25 @@ pub(crate) async fn find(
     id: &str,
     zxid: i64,
 ) -> Result<Option<JobId>, Error> {
-    let found = find_all(client, layout, [id].into(), zxid, |id| Some(id)).await?;
+    let found = find_all(client, layout, [id].into(), zxid, |id| Some(id), false).await?;
     Ok(found.into_values().next())
 }
 
 /// Searches like [`find`] for the jobs that were submitted with the receipts `names`.
+///
+/// After a cancellation, a handler can submit a job again under the same name. If `may_repeat` is
+/// set, the search therefore continues to the newest job.
 pub(crate) async fn find_by_receipt(
     client: &Client,
     layout: &Layout,
     names: HashSet<&str>,
     zxid: i64,
+    may_repeat: bool,
 ) -> Result<HashMap<String, JobId>, Error> {
     if names.is_empty() {
         Ok(HashMap::new())
     } else {
-        find_all(client, layout, names, zxid, receipt_of).await
+        find_all(client, layout, names, zxid, receipt_of, may_repeat).await
     }
 }
 
@@ -50,9 +55,10 @@ pub(crate) async fn find_by_receipt(
 async fn find_all(
     client: &Client,
     layout: &Layout,
-    mut wanted: HashSet<&str>,
+    wanted: HashSet<&str>,
     zxid: i64,
     name_of: fn(&str) -> Option<&str>,
+    may_repeat: bool,
 ) -> Result<HashMap<String, JobId>, Error> {
     client.sync(layout.root()).await?;
     let mut floor = 0;
@@ -61,13 +67,14 @@ async fn find_all(
     }
     let mut found = HashMap::new();
     let visit = |job: &JobId, id: &str| {
-        if let Some(name) = name_of(id).filter(|name| wanted.remove(*name)) {
+        if let Some(name) = name_of(id).filter(|name| wanted.contains(*name)) {
             found.insert(name.to_owned(), job.clone());
         }
-        if wanted.is_empty() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        let is_complete = found.len() == wanted.len() && !may_repeat;
+        if is_complete { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
     match visit_jobs(client, layout, floor..u64::MAX, visit).await?.gap {
-        Some(gap) if !wanted.is_empty() => Err(gap),
+        Some(gap) if found.len() < wanted.len() || (may_repeat && !gap.is(NoAuth)) => Err(gap),
         _ => Ok(found),
     }
 }

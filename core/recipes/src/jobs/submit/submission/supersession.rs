@@ -1,4 +1,5 @@
-//! Frees the key of a failed job once a result would have expired.
+//! Frees the key of a failed job once a result would have expired, and at once if the job was
+//! cancelled with another job's workflow.
 //!
 //! Dead letters are kept for ever by default, so one failure would otherwise block its key for
 //! good. The submitter notes the takeover in the dead letter, which a retry then refuses. That is a
@@ -52,7 +53,13 @@ async fn try_supersede(
     let mut read = read_headers(client, layout, RecordKind::Dead, &[(job.clone(), stat)]).await;
     let (header, stat) = read.remove(0)?;
     let head = DeadJob::decode(job.clone(), header, stat).head;
+    let is_repeatable = head.is_repeatable();
     let Some(failed) = head.job else { return Ok(FailedHolder::KeepsKey) };
+    // The header already tells a retry that the job may have been superseded. Its handler may still
+    // be running if its worker handles no marks.
+    if is_repeatable {
+        return Ok(FailedHolder::Superseded(failed.scheduling.follows.or(CompactId::of(job))));
+    }
 
     if !head.superseded {
         let period = result_period(client, layout, &failed.options);

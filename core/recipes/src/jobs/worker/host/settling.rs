@@ -85,6 +85,11 @@ impl HostHandle {
         }
     }
 
+    /// Returns `true` if the worker has stopped the job's handler because of a mark.
+    pub(in crate::jobs::worker) fn is_cancelled(&self, held: &impl JobRef) -> bool {
+        self.held_jobs.read(|table| table.is_cancelled(held.job(), held.token()))
+    }
+
     /// Starts to fail each running attempt as if the worker had vanished.
     pub(crate) fn fail_running_jobs(&self) {
         for job in self.held_jobs.read(JobTable::running_jobs) {

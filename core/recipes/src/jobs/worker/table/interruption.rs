@@ -59,6 +59,14 @@ impl JobTable {
         self.interrupt_job(job, Settlement::Returned, ReturnReason::Cancelled)
     }
 
+    /// Returns `true` if [`JobTable::cancel`] has interrupted the assignment with this token.
+    pub(crate) fn is_cancelled(&self, job: &JobId, token: Option<i64>) -> bool {
+        self.entries.get(job).is_some_and(|entry| {
+            token == Some(entry.held_job.czxid)
+                && entry.held_job.return_reason == Some(ReturnReason::Cancelled)
+        })
+    }
+
     pub(super) fn interrupt_job(
         &mut self,
         job: &JobId,
