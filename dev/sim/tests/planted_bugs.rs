@@ -182,6 +182,12 @@ fn retry_beside_a_lingering_handler_is_caught() {
 }
 
 #[test]
+fn planted_bugs_in_the_cancellation_of_workflows_are_caught() {
+    assert_caught(JOBS, 200, "leave-receipts-open", "continues after the workflow");
+    assert_caught(JOBS, 200, "cancel-found-parts", "is the job of another caller");
+}
+
+#[test]
 fn planted_retry_bugs_are_caught() {
     for (name, expected) in [
         ("rerun-returned-handler", "which had returned the output"),

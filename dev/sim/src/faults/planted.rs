@@ -29,7 +29,7 @@ enum Planted {
 
 impl Bug {
     /// All available bugs, each with its command-line name and a description.
-    pub const ALL: [(&'static str, Bug, &'static str); 95] = [
+    pub const ALL: [(&'static str, Bug, &'static str); 97] = [
         (
             "ack-before-fsync",
             server(Fault::AckBeforeFsync),
@@ -399,6 +399,16 @@ impl Bug {
             "rerun-returned-handler",
             jobs("rerun-returned-handler"),
             "a retry runs a handler again that has returned an output",
+        ),
+        (
+            "leave-receipts-open",
+            jobs("leave-receipts-open"),
+            "a handler can submit parts after its workflow has been cancelled",
+        ),
+        (
+            "cancel-found-parts",
+            jobs("cancel-found-parts"),
+            "a workflow's cancellation includes the jobs that a handler has only found",
         ),
         (
             "retry-without-causes",

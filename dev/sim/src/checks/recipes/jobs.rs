@@ -3,12 +3,14 @@
 //! A task starts only after its inputs are done, and receives their results. It fails because of an
 //! input only if that input has ended without a result, and it does not wait for such an input.
 //! Retention deletes no record that an unfinished or a failed task needs. [`repairs`] has the rules
-//! for retries, [`keys`] those for the lifetime of a key, and [`alerts`] those for `on_failure`.
+//! for retries, [`keys`] those for the lifetime of a key, [`alerts`] those for `on_failure`, and
+//! [`workflows`] those for the cancellation of a workflow.
 
 mod alerts;
 mod keys;
 mod removals;
 mod repairs;
+mod workflows;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,6 +22,7 @@ use serde_json::Value;
 pub(crate) use self::removals::Removal;
 use self::removals::Removals;
 use self::repairs::{Repairs, check_options};
+use self::workflows::Workflows;
 use super::assignments::read_head;
 
 /// The root of the task queue.
@@ -142,6 +145,8 @@ struct Task {
     lost_key_at: i64,
     /// Whether a submit has marked the task's dead letter, in order to take its key.
     is_superseded: bool,
+    /// Whether the task has ever given up its key and its receipt in a cancellation.
+    was_repeatable: bool,
 }
 
 impl Task {
@@ -234,6 +239,7 @@ pub(crate) struct JobChecks {
     now_ms: i64,
     repairs: Repairs,
     removals: Removals,
+    workflows: Workflows,
 }
 
 /// Returns the name and the stage of the task that `path` belongs to.
@@ -337,6 +343,7 @@ impl JobChecks {
                 (TreeEventKind::Created, _) | (TreeEventKind::DataChanged, Stage::Waiting) => {}
                 (TreeEventKind::DataChanged, Stage::Assigned) => {
                     self.on_mark(name, &head["cancelled"])?;
+                    self.on_cancellation(name, &head["cancelled"]["reason"], &head)?;
                     continue;
                 }
                 (TreeEventKind::DataChanged, Stage::Dead) => {
@@ -355,11 +362,17 @@ impl JobChecks {
                     announced.extend(body["args"][0]["id"].as_str().map(str::to_owned));
                 }
                 self.check_first_submission(name, &body["part"])?;
+                self.check_new_part(name, &head)?;
                 let (created_at, needs_since, needs_since_ms) = (zxid, zxid, now_ms);
                 let task = Task { created_at, needs_since, needs_since_ms, ..Task::default() };
                 self.tasks.insert(name.to_owned(), task);
             }
             self.check_move(name, stage, (&head, &body))?;
+            if stage == Stage::Dead {
+                self.on_cancellation(name, &head["reason"], &head["task"])?;
+            } else if let Some(output) = forward_of(&head) {
+                self.on_output(name, output);
+            }
             let Some(task) = self.tasks.get_mut(name) else { continue };
             task.apply(stage, (head, body), (zxid, now_ms))?;
         }
@@ -388,12 +401,15 @@ impl JobChecks {
         Ok(())
     }
 
-    /// Checks that a handler only submits a part again if that was deleted without succeeding.
+    /// Checks that a handler only submits a part again if that was deleted without succeeding, or
+    /// was cancelled with its workflow.
     fn check_first_submission(&self, name: &str, part: &Value) -> Result<(), String> {
         let Ok(part) = <(String, u32)>::deserialize(part) else { return Ok(()) };
         let is_repeated = |task: &Task| {
             let is_lost = task.result.is_none() || task.is_removed;
-            task.call.part.as_ref() == Some(&part) && !(task.is_deleted() && is_lost)
+            task.call.part.as_ref() == Some(&part)
+                && !(task.is_deleted() && is_lost)
+                && !task.was_repeatable
         };
         match self.tasks.iter().find(|(_, task)| is_repeated(task)) {
             Some((other, _)) => Err(format!("{name} repeats {other}, which is the part {part:?}")),

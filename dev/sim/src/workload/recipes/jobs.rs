@@ -10,6 +10,7 @@
 mod operator;
 mod submitter;
 mod worker;
+mod workflows;
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Checks that each failure submits its `on_failure` task, in the same multi.
 //!
 //! A task with the key [`ALERT_KEY`] is only left out if another one was unfinished while the
-//! failing task was in its last stage.
+//! failing task was in its last stage. A task that has been replaced need not submit one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,8 @@ impl JobChecks {
             let mut alerts = self.tasks.values().filter(|other| other.head["key"] == ALERT_KEY);
             let is_duplicate =
                 task.call.shares_alert && alerts.any(|it| it.was_unfinished_after(task.since));
-            Some((name.to_owned(), !is_purged && !is_duplicate))
+            let is_replaced = task.head["replace"] == true && task.lost_key_at > 0;
+            Some((name.to_owned(), !is_purged && !is_duplicate && !is_replaced))
         };
         Failures(events.iter().filter_map(failure).collect())
     }

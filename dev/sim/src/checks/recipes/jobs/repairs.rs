@@ -126,7 +126,11 @@ impl JobChecks {
     /// time after `zxid`, or has superseded it.
     fn was_contested(&self, name: &str, zxid: i64) -> bool {
         let mut rivals = self.rivals(name, &self.tasks[name].head);
-        self.tasks[name].is_superseded || rivals.any(|(_, other)| other.was_unfinished_after(zxid))
+        let task = &self.tasks[name];
+        let has_lost_key = task.was_repeatable && task.lost_key_at > 0;
+        task.is_superseded
+            || has_lost_key
+            || rivals.any(|(_, other)| other.was_unfinished_after(zxid))
     }
 
     /// Returns the other tasks with the key or the schedule in `head`, which is that of `name`.

@@ -45,6 +45,8 @@ pub(in crate::workload::recipes) enum AttemptEnd {
 enum Ending {
     Returned(HandlerOutcome),
     Revoked(Cause),
+    /// The handler has returned this output after its job was cancelled.
+    CancelledWithOutput(JobId),
     TimedOut,
     /// The handler was killed because its supervisor had not postponed that in time.
     Fenced,
@@ -136,6 +138,10 @@ impl<A: Application> Attempt<A> {
                 app.on_end(offer, end);
                 host.free_slot(offer);
             }
+            Ending::CancelledWithOutput(output) => {
+                app.on_end(offer, AttemptEnd::Lost);
+                drop(host.finish(offer, HandlerOutcome::StoppedWithOutput(output)).await);
+            }
             // These calls only fail if the task was revoked meanwhile.
             Ending::TimedOut => {
                 app.on_end(offer, AttemptEnd::Lost);
@@ -180,8 +186,13 @@ impl<A: Application> Attempt<A> {
                 stop = self.wait_for_stop(terms, revoked) => stop,
                 outcome = &mut handler => return Ending::Returned(outcome),
             };
+            let mut output = None;
             let stopped = async {
-                if app.ignores_stop(task) { drop(handler.await) } else { sleep(cleanup).await }
+                if app.ignores_stop(task) {
+                    output = handler.await.output().cloned();
+                } else {
+                    sleep(cleanup).await;
+                }
             };
             if !self.is_supervised() {
                 stopped.await;
@@ -190,7 +201,12 @@ impl<A: Application> Attempt<A> {
             {
                 host.suspect(task);
             }
-            ending
+            match (ending, output) {
+                (Ending::Revoked(Cause::Cancelled), Some(output)) if self.is_app() => {
+                    Ending::CancelledWithOutput(output)
+                }
+                (ending, _) => ending,
+            }
         };
         tokio::select! {
             biased;

@@ -7,7 +7,7 @@ use pinfold_client::{Error, ErrorCode};
 use pinfold_recipes::{Cause, JobId, Place, PurgeOptions, TaskLimit};
 use tokio::time::sleep;
 
-use super::pick;
+use super::{pick, workflows};
 use crate::Random;
 use crate::checks::recipes::functions::HOOK;
 use crate::checks::recipes::jobs::{Removal, SCRAP};
@@ -55,9 +55,9 @@ fn new_limit(random: &mut Random) -> TaskLimit {
 async fn act(user: &User, random: &mut Random) -> Result<(), Error> {
     let (queue, way) = (user.job_queue(), *random.pick(&[Repair::Retry, Repair::Replay]));
     let Some(recent) = user.pick_recent(random) else { return Ok(()) };
-    match random.below(22) {
+    match random.below(24) {
         0..=2 => queue.cancel(&recent, "").await.map(drop),
-        3 => queue.cancel_workflow(&recent, "").await.map(drop),
+        3 | 22 | 23 => workflows::cancel(user, recent, random).await,
         4 | 5 => remove(user, Removal::Forget(recent.to_string()), queue.forget(&recent)).await,
         6 => {
             let states = [Place::Waiting, Place::Assigned, Place::Done, Place::Dead];

@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use pinfold_client::{Error, ErrorKind};
-use pinfold_recipes::internal::{CallReceipts, HandlerOutcome, JobBatch};
-use pinfold_recipes::{Assignment, Failure, JobId, TaskOptions, WorkerOptions, to_json};
+use pinfold_recipes::internal::HandlerOutcome;
+use pinfold_recipes::{Assignment, Failure, JobId, WorkerOptions};
 use tokio::time::sleep;
 
 use super::Script;
 use super::operator::{Repair, repair};
+use super::workflows::fan_out;
 use crate::Random;
 use crate::checks::recipes::functions::HOOK;
 use crate::checks::recipes::handlers::{Handler, HostKind};
@@ -118,7 +119,8 @@ impl Application for Handlers {
         let mut outcome = outcome.map_or_else(failed, HandlerOutcome::Done);
         let mut output = None;
         if call.handling == Handling::FanOut {
-            output = fan_out(user, &task.task).await.ok().filter(|_| random.one_in(2));
+            output = fan_out(user, (&task.task, &call), random).await.ok();
+            output = output.filter(|_| random.one_in(2));
             outcome = failed("the handler failed after it had submitted its parts".into());
         } else if script.has_workflows && random.one_in(6) {
             output = user.pick_recent(random);
@@ -133,30 +135,15 @@ impl Application for Handlers {
         if matches!(call.handling, Handling::Overrun | Handling::CancelAndContinue) {
             sleep(OVERRUN).await;
         }
+        if let Some(output) = &output {
+            user.with_jobs(|jobs| jobs.on_output(task.task.as_str(), output.to_string()));
+        }
         output.map_or(outcome, HandlerOutcome::Forwarded)
     }
 
     fn ignores_stop(&self, task: &Assignment) -> bool {
         !matches!(Call::decode(&task.payload).handling, Handling::Finish | Handling::FailOften)
     }
-}
-
-/// Submits the parts of `parent`, unless an earlier attempt has, and returns the last one.
-async fn fan_out(user: &User, parent: &JobId) -> Result<JobId, Error> {
-    // The run must not end while a call is in flight.
-    let _submitting = Waiting::begin(&user.recorder, "the last fan-out");
-    let (mut receipts, mut names, mut calls) = (CallReceipts::new(parent.clone()), vec![], vec![]);
-    for number in 0..2 {
-        let part = Some((parent.to_string(), number));
-        let payload = to_json(&Call { part, handling: Handling::FailOften, ..Call::default() })?;
-        let options = TaskOptions::new().max_attempts(1).keep_result(Duration::ZERO);
-        // A failed parent keeps the results of its parts, but must not keep this key.
-        let key = if number == 0 { format!("deleted-{parent}") } else { String::new() };
-        names.push(receipts.take("", &key, &payload, "", &[]));
-        calls.push((payload, if key.is_empty() { options } else { options.key(key) }));
-    }
-    let batch = JobBatch::new(calls)?.with_receipts(&names)?;
-    Ok(batch.submit(&user.job_queue()).await?.remove(1))
 }
 
 async fn claim_tasks(user: &User, random: &mut Random) -> Result<(), Error> {
