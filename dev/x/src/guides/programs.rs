@@ -46,6 +46,11 @@ const SCENARIOS: &[Scenario] = &[
         programs: &["jobs/test_payloads.py", "jobs/payloads.test.mjs"],
         reactions: &[],
     },
+    Scenario {
+        background: None,
+        programs: &["jobs/test_builds.py", "jobs/builds.test.mjs"],
+        reactions: &[],
+    },
     Scenario { background: None, programs: &["jobs/test_batches.py"], reactions: &[] },
     Scenario { background: None, programs: &["jobs/test_publishing.py"], reactions: &[] },
     Scenario { background: None, programs: &["jobs/test_compiler.py"], reactions: &[] },
