@@ -15,6 +15,7 @@ mod keyed;
 mod load;
 mod messages;
 mod overview;
+mod parts;
 mod query;
 mod retries;
 mod scan;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use pinfold_client::{Acl, Client, CreateMode};
-use pinfold_recipes::{JobId, TaskOptions, TaskQueue};
+use pinfold_recipes::{JobId, TaskOptions, TaskQueue, put_data};
 use pinfold_server::Server;
 use serde_json::{Value, json};
 
@@ -75,6 +75,22 @@ async fn counts_searches_and_workflows_omit_jobs_that_the_caller_may_not_read() 
     assert_eq!(call(&server, BOB, &format!("workflow?path=/jobs&id={}", id(3)), None).0, 403);
     ann.set_acl("/jobs/dead", &Acl::creator_all(), -1).await.unwrap();
     assert_eq!(call(&server, BOB, "overview?path=/jobs", None).0, 403);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn workflow_contains_the_parts_of_a_handler_that_has_not_returned() {
+    let server = serve_administrators();
+    let (client, _) = open_queue(&server).await;
+    let receipt = format!("{}/{}-0", id(1), "0".repeat(32));
+    store(&client, "tasks", 1, json!({ "attempt": 2, "turn": 1 }), "").await;
+    store(&client, "tasks", 2, json!({ "attempt": 1, "id": format!("{receipt}/1") }), "").await;
+    put_data(&client, &format!("/jobs/receipts/{receipt}"), id(2)).await.unwrap();
+
+    let show = |route, job| read(&server, ANN, &format!("{route}?path=/jobs&id={}", id(job)));
+    assert_eq!(show("workflow", 1)["workflow"]["counts"], json!({ "waiting": 2 }));
+    assert_eq!(show("workflows", 2)["roots"][0]["id"], id(1));
+    let is_linked = [0, 1, 2].map(|job| show("task", job)["task"]["is_in_fan_out"] == true);
+    assert_eq!(is_linked, [false, true, true]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

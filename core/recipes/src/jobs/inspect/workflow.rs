@@ -209,12 +209,15 @@ impl Inspector<'_> {
                     WorkflowJob { task, state, depth, started_ms, ended_ms, failed_input },
                 );
             }
+            for handler in workflow.take_handlers() {
+                workflow.set_parts(handler, self.parts(handler));
+            }
         }
         members
     }
 
     /// Reads a job. Most are not assigned, and are found without listing the workers.
-    fn member(&self, id: CompactId) -> Option<FoundJob> {
+    pub(super) fn member(&self, id: CompactId) -> Option<FoundJob> {
         let id = id.expand();
         for place in [Place::Waiting, Place::Done, Place::Dead] {
             let path = FoundJob::path_of(&self.layout, &id, place, "");
@@ -226,7 +229,7 @@ impl Inspector<'_> {
     }
 
     /// Returns the roots of the largest workflows that contain `job`. These are the jobs that
-    /// depend on it and on which no other job depends, or else the job itself.
+    /// depend on it or have it as a part, and that belong to no other, or else the job itself.
     ///
     /// # Errors
     /// Returns `NO_NODE` if the job does not exist, and `NO_AUTH` if the user may not read it.
@@ -237,14 +240,12 @@ impl Inspector<'_> {
         let mut seen = BTreeSet::new();
         let mut todo = Vec::from_iter(CompactId::of(job));
         while let Some(input) = todo.pop() {
-            match edges.get(&input) {
-                Some(dependents) => {
-                    todo.extend(dependents.iter().filter(|dependent| seen.insert(**dependent)))
-                }
-                None => {
-                    roots.insert(input);
-                }
+            let mut dependents = edges.get(&input).cloned().unwrap_or_default();
+            dependents.extend(self.member(input).and_then(|job| self.handler_of(&job)));
+            if dependents.is_empty() {
+                roots.insert(input);
             }
+            todo.extend(dependents.into_iter().filter(|dependent| seen.insert(*dependent)));
         }
         let roots = roots.into_iter().rev().take(MAX_SHOWN).filter_map(|id| self.member(id));
         let mut roots: Vec<_> = roots.map(|root| self.describe_related(&root)).collect();

@@ -77,7 +77,8 @@ impl Member {
     }
 }
 
-fn submitter_of(head: &JobHead) -> Option<CompactId> {
+/// Returns the job whose handler has created the one with this header, if it has a receipt.
+pub(crate) fn submitter_of(head: &JobHead) -> Option<CompactId> {
     CompactId::of(&parent_of(&head.id)?)
 }
 

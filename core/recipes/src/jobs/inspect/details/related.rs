@@ -33,6 +33,8 @@ pub(in crate::jobs::inspect) struct Relations {
     on_failure: String,
     /// Whether the job has inputs, or had some before it was done.
     has_inputs: bool,
+    /// Whether the job has parts, or is one.
+    is_in_fan_out: bool,
 }
 
 /// A job that another one is linked to.
@@ -74,6 +76,7 @@ impl Inspector<'_> {
             has_more_dependents: dependents.has_more,
             on_failure: label(links.on_failure()),
             has_inputs: links.has_dependencies() || job.former_dependencies().next().is_some(),
+            is_in_fan_out: self.is_in_fan_out(job),
         }
     }
 

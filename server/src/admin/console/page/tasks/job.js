@@ -138,7 +138,8 @@ export function Job({ path, id, result, handlers: { onResult } }) {
   const href = queueLink(path, { workflow_of: id });
   const workflow = html`<a class="button" href=${href}>Workflow</a>`;
   // A dependent that is done is not listed, so any job that is done may be part of a workflow.
-  const isLinked = () => job.has_inputs || job.dependents.length > 0 || job.state === "done";
+  const isLinked = () =>
+    job.has_inputs || job.is_in_fan_out || job.dependents.length > 0 || job.state === "done";
   const controls = () => html`${stateBadge(job.job_state)}
     <div class="row">${isLinked() && workflow} ${actionsFor(job.job_state).map(button)}</div>`;
   const content = html`<${Loaded} state=${state} draw=${(it) => draw(it, path)} />`;
