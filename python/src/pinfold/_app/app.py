@@ -242,7 +242,7 @@ class App(Scheduling):
         *,
         name: str | None = None,
         **options: Unpack[TaskOptions],
-    ) -> Any:
+    ) -> object:
         """Returns a task that another program implements, in any language.
 
         ``task`` is the task's name, or a function that has its name and signature and is never

@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn row_does_not_store_detached() {
-        assert_eq!(TaskOptions::new().detached(true).to_column(), "{}");
+        assert_eq!(defined().detached(true).to_column(), "{}");
     }
 
     #[test]
