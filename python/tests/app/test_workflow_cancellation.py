@@ -245,6 +245,78 @@ def test_retried_handler_submits_its_cancelled_parts_again(app: pinfold.App, run
     assert seen[0].id != seen[1].id == seen[2].id
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize("is_part_first", [True, False])
+def test_retrying_a_handler_and_its_part_leaves_one_part(
+    app: pinfold.App, running: Mode, is_part_first: bool
+) -> None:
+    seen = []
+
+    @app.task(submit_once=True, max_attempts=1)
+    def build() -> None:
+        seen.append(app.remote("absent").submit())
+        raise ConnectionError
+
+    with running(app):
+        failure(job := build.submit())
+        job.cancel(workflow=True)
+        assert not is_part_first or seen[0].retry()
+        assert job.retry()
+        failure(job)
+        assert not seen[0].retry()
+        assert [info.id for info in app.jobs("waiting")] == [seen[1].id]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("has_charged", [True, False])
+def test_nested_handler_is_only_repeated_if_none_of_its_parts_has_started(
+    app: pinfold.App, running: Mode, has_charged: bool
+) -> None:
+    charge, orders = app.task(echo), []
+
+    @app.task(submit_once=True)
+    def order() -> Any:
+        charge.submit("card")
+        return app.remote("absent").submit().output
+
+    @app.task(submit_once=True, max_attempts=1)
+    def batch() -> None:
+        orders.append(order.submit() if has_charged else unpaid.submit())
+        raise ConnectionError
+
+    @app.task(submit_once=True)
+    def unpaid() -> Any:
+        return app.remote("absent").submit().output
+
+    with running(app):
+        failure(job := batch.submit())
+        eventually(lambda: states(*orders) == ["blocked"])
+        assert job.cancel(workflow=True)
+        assert job.retry()
+        failure(job)
+        assert (orders[0].id == orders[1].id) == has_charged
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("submit_once", [True, False])
+def test_late_output_spares_the_job_of_another_caller(
+    app: pinfold.App, running: Mode, submit_once: bool
+) -> None:
+    absent, outputs = app.remote("absent"), []
+
+    @app.task(submit_once=submit_once)
+    def page() -> Any:
+        outputs.append(absent.submit(absent.options(key="thumbnail").submit().output))
+        cancel_own_workflow(app)
+        return outputs[0].output
+
+    with running(app):
+        shared = absent.options(key="thumbnail").submit()
+        page.submit()
+        eventually(lambda: states(*outputs) == ["cancelled"])
+    assert states(shared) == ["waiting"]
+
+
 def test_job_that_has_never_started_keeps_its_due_time(app: pinfold.App, running: Mode) -> None:
     reminder = app.remote("absent").options(delay=timedelta(days=7))
     app.task(echo)

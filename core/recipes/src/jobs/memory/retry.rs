@@ -32,8 +32,11 @@ impl MemoryQueue {
         while let Some((next, drops_output)) = todo.pop_front() {
             let Some(letter) = self.dead_job(&next) else { continue };
             let head = letter.retry_head(drops_output, self.now_ms);
-            let key = &head.options.key;
-            if letter.head.is_repeatable() && !key.is_empty() && self.holder(key) != Some(&next) {
+            let holder = match head.options.key.as_str() {
+                "" => self.receipts.get(&head.id).or(Some(&next)),
+                key => self.holder(key),
+            };
+            if letter.head.is_repeatable() && holder != Some(&next) {
                 continue;
             }
             // A replaced job returns without its key.

@@ -45,9 +45,10 @@ impl MemoryQueue {
         let stages = self.read_workflow(workflow, false).unneeded(&self.demand());
         let mut has_cancelled = false;
         for unneeded in stages.concat() {
-            self.closed.insert(unneeded.job.expand());
-            let scope = Scope::Workflow { may_repeat: unneeded.may_repeat };
-            has_cancelled |= self.cancel_in(agenda, &unneeded.job.expand(), reason, scope);
+            let job = unneeded.job.expand();
+            let may_repeat = unneeded.may_repeat(self.parts_of(&job).len());
+            has_cancelled |= self.cancel_in(agenda, &job, reason, Scope::Workflow { may_repeat });
+            self.closed.insert(job);
         }
         has_cancelled
     }

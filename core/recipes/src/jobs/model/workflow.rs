@@ -38,6 +38,8 @@ struct Member {
     former_dependencies: Vec<CompactId>,
     parts: Vec<CompactId>,
     may_have_parts: bool,
+    was_assigned: bool,
+    submits_once: bool,
     /// The job whose handler has created this one with a receipt.
     submitter: Option<CompactId>,
     has_key: bool,
@@ -59,6 +61,8 @@ impl Member {
             former_dependencies: Vec::new(),
             parts: Vec::new(),
             may_have_parts: false,
+            was_assigned: head.scheduling.assignments > 0,
+            submits_once: options.links.submits_once(),
             submitter: submitter_of(head),
             has_key,
             has_lasting_key: has_key && !options.exclusive && !options.is_debounced(),

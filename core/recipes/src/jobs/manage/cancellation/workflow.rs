@@ -191,7 +191,14 @@ impl<'a> CancelWorkflowCall<'a> {
         if unneeded.has_dead_letter {
             return Ok(Stopped { is_cancelled: false, has_receipts: self.close(&job).await? });
         }
-        self.stop(&job, unneeded.may_repeat).await
+        let mut receipts = 0;
+        if unneeded.needs_receipt_count() {
+            let CancelWorkflowCall { client, layout, .. } = self;
+            let path = layout.receipts_of(&job);
+            let stat = retry_on_disconnect(client, || client.exists(&path)).await?;
+            receipts = stat.map_or(0, |stat| stat.num_children.unsigned_abs() as usize);
+        }
+        self.stop(&job, unneeded.may_repeat(receipts)).await
     }
 
     /// Cancels a job if it is unfinished, and then closes its receipts.

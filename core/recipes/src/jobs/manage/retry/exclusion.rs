@@ -1,7 +1,8 @@
-//! Keeps a retry from reviving a job beside another one that has its key or its schedule.
+//! Keeps a retry from reviving a job beside another one that has its key, its receipt or its
+//! schedule.
 //!
-//! The multi that revives a job also writes the znode of its key or its schedule. A submit or a
-//! master that has seen the job finished therefore fails its version check, and decides again.
+//! The multi that revives a job also writes the znode of its key, receipt or schedule. A submit or
+//! a master that has seen the job finished therefore fails its version check, and decides again.
 
 use std::collections::{HashMap, HashSet};
 
@@ -18,7 +19,10 @@ use crate::jobs::read::locate::{Location, locate};
 use crate::jobs::read::overlap::{LatestJobs, schedule_of};
 use crate::jobs::read::succession::followed;
 use crate::jobs::record::JobId;
+use crate::jobs::record::call_receipt::{job_in_receipt, parent_of, receipt_of};
 use crate::jobs::record::compact::CompactId;
+use crate::jobs::submit::discards::{Ending, ending};
+use crate::jobs::submit::inputs::exists;
 use crate::jobs::submit::submission::{GuardedKey, Key};
 
 /// The permission to revive a job.
@@ -97,14 +101,20 @@ impl<'a> Exclusion<'a> {
                     format!("{holder} is an unfinished run of its schedule")
                 }
                 (Obstacle::Holder(holder), _) => format!("{holder} has its key"),
+                (Obstacle::Superseded, "") => {
+                    "the handler that submitted it has run again".to_owned()
+                }
                 (Obstacle::Superseded, _) => "a later job with its key supersedes it".to_owned(),
             }));
         }
         Ok(admissions)
     }
 
-    /// Returns the path of the key or the schedule of a job.
+    /// Returns the path of the key, the receipt or the schedule of a job.
     fn exclusive_path(&self, letter: &DeadJob) -> Option<String> {
+        if let Some(name) = released_receipt(letter) {
+            return Some(self.layout.receipt(name));
+        }
         let (path, failpoint) = match key_of(letter) {
             "" => (
                 self.layout.schedule(schedule_of(&letter.head.id)?),
@@ -116,10 +126,31 @@ impl<'a> Exclusion<'a> {
     }
 
     async fn contest(&self, letter: &DeadJob) -> Result<Contest, Error> {
-        match key_of(letter) {
-            "" => self.contest_schedule(letter).await,
-            key => self.contest_key(letter, key).await,
+        match (key_of(letter), released_receipt(letter)) {
+            (_, Some(name)) => self.contest_receipt(letter, name).await,
+            ("", None) => self.contest_schedule(letter).await,
+            (key, None) => self.contest_key(letter, key).await,
         }
+    }
+
+    async fn contest_receipt(&self, letter: &DeadJob, name: &str) -> Result<Contest, Error> {
+        let &Exclusion { client, layout, .. } = self;
+        let path = layout.receipt(name);
+        let Some((data, stat)) = none_if_missing(client.get(&path).await)? else {
+            // Receipts also end with a handler's job that is deleted before it has succeeded.
+            let is_abandoned = match parent_of(name) {
+                Some(parent) if !exists(client, layout, &parent).await? => {
+                    ending(client, layout, &parent).await? == Ending::Discarded
+                }
+                _ => false,
+            };
+            return Ok(is_abandoned.then(Reservation::default).ok_or(Obstacle::Superseded));
+        };
+        // A receipt without an ID is as old as its job.
+        let named = job_in_receipt(&data);
+        let is_own = named.map_or(stat.czxid < letter.stat.czxid, |job| job == letter.job);
+        let ops = vec![MultiOp::set(path, data, stat.version)];
+        Ok(is_own.then_some(Reservation { ops, key: None }).ok_or(Obstacle::Superseded))
     }
 
     async fn contest_key(&self, letter: &DeadJob, name: &str) -> Result<Contest, Error> {
@@ -188,14 +219,19 @@ impl<'a> Exclusion<'a> {
     }
 }
 
-/// Returns `true` if the job may only run again while its key still names it.
+/// Returns the receipt of a job without a key, if the job's handler may submit it again.
+fn released_receipt(letter: &DeadJob) -> Option<&str> {
+    receipt_of(&letter.head.id).filter(|_| letter.head.is_repeatable() && key_of(letter).is_empty())
+}
+
+/// Returns `true` if the job may only run again while its key or its receipt still names it.
 fn needs_own_key(letter: &DeadJob) -> bool {
     may_be_superseded(letter) || letter.head.job.as_ref().is_some_and(|job| job.options.replaces)
 }
 
-/// Returns `true` if a job that takes the key of this one also takes over its work.
+/// Returns `true` if a job that takes the key or the receipt of this one also takes over its work.
 fn may_be_superseded(letter: &DeadJob) -> bool {
-    letter.head.superseded || (letter.head.is_repeatable() && !key_of(letter).is_empty())
+    letter.head.superseded || letter.head.is_repeatable()
 }
 
 fn key_of(letter: &DeadJob) -> &str {

@@ -56,8 +56,26 @@ pub(crate) struct Unneeded {
     pub(crate) is_unfinished: bool,
     pub(crate) has_dead_letter: bool,
     pub(crate) has_key: bool,
-    /// Whether the job gives up its key and its receipt, unless its last attempt has started.
-    pub(crate) may_repeat: bool,
+    /// Whether a later submit could take the job's key or its receipt.
+    is_replaceable: bool,
+    may_have_receipts: bool,
+    /// The number of jobs that its handler has created, and that are cancelled before they start.
+    unstarted_parts: usize,
+}
+
+impl Unneeded {
+    /// Returns `true` if [`Unneeded::may_repeat`] depends on the job's receipts.
+    pub(crate) fn needs_receipt_count(&self) -> bool {
+        self.is_replaceable && self.may_have_receipts
+    }
+
+    /// Returns `true` if the job gives up its key and its receipt, unless its last attempt has
+    /// started.
+    ///
+    /// A job that replaces it has none of its `receipts`, and would submit all their jobs again.
+    pub(crate) fn may_repeat(&self, receipts: usize) -> bool {
+        self.is_replaceable && receipts <= self.unstarted_parts
+    }
 }
 
 impl Workflow {
@@ -66,7 +84,8 @@ impl Workflow {
     /// A job's stage precedes those of its inputs and its parts. If the stages are cancelled in
     /// order, no job therefore starts or fails because one of its inputs was cancelled.
     pub(crate) fn unneeded(&self, demand: &Demand) -> Vec<Vec<Unneeded>> {
-        let own = reachable([self.root], |job| self.cancelled_with(job));
+        let spared = self.spared();
+        let own = reachable([self.root], |job| self.cancelled_with(job, &spared));
         let needed = self.needed(&own, demand);
 
         // A repeated submit finds the cancelled root by its key. It must not run the root's inputs
@@ -75,39 +94,63 @@ impl Workflow {
         let inputs = |job| self.members.get(&job).into_iter().flat_map(|it| &it.inputs).copied();
         let keeping = reachable([self.root], |job| inputs(job).filter(|_| has_lasting_key));
 
+        let mut unstarted_parts = BTreeMap::<_, usize>::new();
+        for part in own.difference(&needed).filter_map(|job| self.members.get(job)) {
+            if let Some(submitter) = part.submitter
+                && !part.was_assigned
+                && !part.state.is_finished()
+            {
+                *unstarted_parts.entry(submitter).or_default() += 1;
+            }
+        }
+
         let unneeded = |job: CompactId| {
             let member = self.members.get(&job)?;
             let is_unfinished = !member.state.is_finished();
             let must_stop =
                 if is_unfinished { !needed.contains(&job) } else { member.may_have_parts };
+            let submitter = member.submitter.and_then(|job| self.members.get(&job));
+            let is_wanted_again = member.has_key || submitter.is_some_and(|it| it.may_have_parts);
             must_stop.then(|| Unneeded {
                 job,
                 is_unfinished,
                 has_dead_letter: member.place == Place::Dead,
                 has_key: member.has_key,
-                may_repeat: !keeping.contains(&job) && !member.is_debounced,
+                is_replaceable: is_wanted_again && !keeping.contains(&job) && !member.is_debounced,
+                may_have_receipts: member.was_assigned || member.submits_once,
+                unstarted_parts: unstarted_parts.get(&job).copied().unwrap_or(0),
             })
         };
-        let stages = self.stages(&own).into_iter();
+        let stages = self.stages(&own, &spared).into_iter();
         stages.map(|stage| stage.into_iter().filter_map(unneeded).collect()).collect()
     }
 
-    /// Returns the jobs that are cancelled with `job`, unless other jobs need them.
+    /// Returns the jobs that are not cancelled, whichever jobs need them.
     ///
-    /// A part that the handler has only found by its key is another caller's job, and a debounced
-    /// one also stands for the submits of other callers.
-    fn cancelled_with(&self, job: CompactId) -> impl Iterator<Item = CompactId> {
-        let is_own_part = |part: &CompactId| {
-            self.members.get(part).is_some_and(|part| {
-                !part.is_debounced
-                    && part.submitter.is_some_and(|it| self.members.contains_key(&it))
-            })
+    /// A part that a handler has only found by its key is another caller's job, and a debounced one
+    /// also stands for the submits of other callers. A late output can lead to such jobs without a
+    /// receipt, but the handler has not created any job that is older than its own.
+    fn spared(&self) -> BTreeSet<CompactId> {
+        let parts: BTreeSet<_> = self.members.values().flat_map(|it| &it.parts).collect();
+        let is_spared = |job: &CompactId, member: &Member| {
+            let is_found = member.submitter.is_none_or(|it| !self.members.contains_key(&it));
+            member.is_detached
+                || (parts.contains(job) && (member.is_debounced || is_found))
+                || (self.late_output.is_some() && (member.is_debounced || *job < self.root))
         };
-        let is_attached = |job: &CompactId| self.members.get(job).is_some_and(|it| !it.is_detached);
-        let related = self.members.get(&job).into_iter().flat_map(move |member| {
-            member.dependencies().chain(member.parts.iter().copied().filter(is_own_part))
-        });
-        related.filter(is_attached)
+        let spared = self.members.iter().filter(|(job, member)| is_spared(job, member));
+        spared.map(|(job, _)| *job).collect()
+    }
+
+    /// Returns the jobs that are cancelled with `job`, unless other jobs need them.
+    fn cancelled_with(
+        &self,
+        job: CompactId,
+        spared: &BTreeSet<CompactId>,
+    ) -> impl Iterator<Item = CompactId> {
+        let member = self.members.get(&job).into_iter();
+        let related = member.flat_map(|it| it.dependencies().chain(it.parts.iter().copied()));
+        related.filter(|job| self.members.contains_key(job) && !spared.contains(job))
     }
 
     /// Treats every job as one that the root's handler has created, for a planted bug.
@@ -162,10 +205,14 @@ impl Workflow {
     }
 
     /// Sorts `own` into stages, so that each job precedes those that are cancelled with it.
-    fn stages(&self, own: &BTreeSet<CompactId>) -> Vec<Vec<CompactId>> {
+    fn stages(
+        &self,
+        own: &BTreeSet<CompactId>,
+        spared: &BTreeSet<CompactId>,
+    ) -> Vec<Vec<CompactId>> {
         // The number of each job's dependents that are in no stage yet.
         let mut dependents: BTreeMap<_, usize> = own.iter().map(|job| (*job, 0)).collect();
-        for input in own.iter().flat_map(|job| self.cancelled_with(*job)) {
+        for input in own.iter().flat_map(|job| self.cancelled_with(*job, spared)) {
             *dependents.entry(input).or_default() += 1;
         }
 
@@ -174,7 +221,7 @@ impl Workflow {
         dependents.remove(&self.root);
         while !stage.is_empty() {
             let mut next = Vec::new();
-            for input in stage.iter().flat_map(|job| self.cancelled_with(*job)) {
+            for input in stage.iter().flat_map(|job| self.cancelled_with(*job, spared)) {
                 if let Some(count) = dependents.get_mut(&input) {
                     *count -= 1;
                     if *count == 0 {

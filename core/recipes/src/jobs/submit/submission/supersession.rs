@@ -55,19 +55,16 @@ async fn try_supersede(
     let head = DeadJob::decode(job.clone(), header, stat).head;
     let is_repeatable = head.is_repeatable();
     let Some(failed) = head.job else { return Ok(FailedHolder::KeepsKey) };
-    // The header already tells a retry that the job may have been superseded. Its handler may still
-    // be running if its worker handles no marks.
-    if is_repeatable {
-        return Ok(FailedHolder::Superseded(failed.scheduling.follows.or(CompactId::of(job))));
-    }
 
-    if !head.superseded {
+    if !head.superseded && !is_repeatable {
         let period = result_period(client, layout, &failed.options);
         let (period, ()) = join(period, read_server_time(client, layout)).await;
         if period?.is_none_or(|period| stat.ctime.saturating_add(millis(period)) > now(client)) {
             return Ok(FailedHolder::KeepsKey);
         }
+    }
 
+    if !head.superseded {
         let letter = read_dead(client, layout, job.clone()).await?;
         let Some(letter) = letter.filter(|letter| letter.stat.mzxid == stat.mzxid) else {
             return Ok(FailedHolder::Changed);
@@ -76,5 +73,7 @@ async fn try_supersede(
         let mark = MultiOp::set(layout.dead_letter(job), record, stat.version);
         bulk::multi(client, vec![mark]).await?;
     }
-    Ok(FailedHolder::Superseded(failed.scheduling.follows))
+    // The handler of a cancelled job may still be running if its worker handles no marks.
+    let cancelled = CompactId::of(job).filter(|_| is_repeatable);
+    Ok(FailedHolder::Superseded(failed.scheduling.follows.or(cancelled)))
 }

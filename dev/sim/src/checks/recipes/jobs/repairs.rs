@@ -123,13 +123,16 @@ impl JobChecks {
     }
 
     /// Returns `true` if another task with the key or the schedule of `name` was unfinished at some
-    /// time after `zxid`, or has superseded it.
+    /// time after `zxid`, or may have superseded it.
     fn was_contested(&self, name: &str, zxid: i64) -> bool {
         let mut rivals = self.rivals(name, &self.tasks[name].head);
         let task = &self.tasks[name];
         let has_lost_key = task.was_repeatable && task.lost_key_at > 0;
+        let handler = task.call.part.as_ref().and_then(|(handler, _)| self.tasks.get(handler));
+        let may_lack_receipt = task.was_repeatable && handler.is_some_and(|it| it.retried_at > 0);
         task.is_superseded
             || has_lost_key
+            || may_lack_receipt
             || rivals.any(|(_, other)| other.was_unfinished_after(zxid))
     }
 
@@ -186,6 +189,13 @@ impl JobChecks {
         verify!(
             !task.is_superseded || self.has_key(name),
             "{name} was revived although it was superseded"
+        )?;
+        let is_successor = |(other, it): (&String, &Task)| {
+            other.as_str() > name && it.call.part.is_some() && it.call.part == task.call.part
+        };
+        verify!(
+            !task.is_cancelled() || !self.tasks.iter().any(is_successor),
+            "{name} was revived although its handler has submitted it again"
         )?;
         if let Some(output) = task.forward()
             && forward_of(head).is_none()
