@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use pinfold_state::{StateMachine, TreeEvent, TreeEventKind};
 
 use crate::checks::payload::{Serial, last_u64};
+use crate::checks::recipes::deployments::DEPLOYED;
 use crate::checks::recipes::exactly_once::ExactlyOnce;
 use crate::checks::recipes::jobs::JOBS;
 use crate::checks::recipes::schedules::SCHEDULED;
@@ -42,7 +43,7 @@ fn parse(path: &str) -> Option<(String, Stage)> {
         "dead" => (grandparent, Stage::DeadLetters),
         _ => (grandparent.strip_suffix("/assign")?, Stage::Assigned),
     };
-    (is_task && ![SCHEDULED, JOBS, SUBMITS, ROUTED].contains(&root))
+    (is_task && ![SCHEDULED, JOBS, SUBMITS, ROUTED, DEPLOYED].contains(&root))
         .then(|| (format!("{root}/{task}"), stage))
 }
 
