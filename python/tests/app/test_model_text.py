@@ -14,6 +14,8 @@ from uuid import UUID, uuid4
 import pydantic
 import pytest
 from generated_models import Card, Comment, Transfer, generate_nested_model
+from test_losses import EVENING
+from test_model_results import Visit
 from test_round_trip import Event, signature_for
 
 from pinfold._app.json_form.models import Model
@@ -203,3 +205,11 @@ def test_usual_model_takes_no_call_of_python_for_each_of_its_parts(
     small, large = (cls(method=Card(), lines=it) for it in (lines[:1], lines))
     calls = count_calls(annotation, small, is_result)
     assert count_calls(annotation, large, is_result) < calls + 500
+
+
+@pytest.mark.parametrize("is_result", [False, True])
+def test_list_of_models_with_zones_is_converted_as_a_whole(is_result: bool) -> None:
+    visits = [Visit(at=EVENING)] * 100
+    assert compare(list[Visit], visits)
+    assert compare(list[Visit], [*visits[:2], Visit(at=EVENING.replace(tzinfo=None)), visits[0]])
+    assert count_calls(list[Visit], visits, is_result) < 50 * len(visits)

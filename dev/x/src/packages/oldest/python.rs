@@ -32,6 +32,8 @@ const NEED_LATER_RELEASES: &[&str] = &[
     "app/test_json_form.py::test_value_keeps_its_type_as_argument_and_result[dict[str, Customer",
     // Pydantic 2.0 cannot write a UUID in an untyped field.
     "app/test_losses.py::test_uuid_in_an_untyped_field_arrives",
+    // Pydantic 2.0 chooses other members of these unions.
+    "app/test_model_results.py::test_item_that_a_union_converts_causes_a_warning",
     // Pydantic 2.0 reads a union of models as the first member that fits, so `submit` refuses some
     // of the generated values.
     "app/test_round_trip.py::test_arguments_and_results_arrive_unchanged",
@@ -48,6 +50,7 @@ const INTEGRATION_TESTS: &[&str] = &[
     "tests/app/test_deployment.py",
     "tests/app/test_json_form.py",
     "tests/app/test_losses.py",
+    "tests/app/test_model_results.py",
     "tests/app/test_opentelemetry.py",
     "tests/app/test_outputs.py",
     "tests/app/test_round_trip.py",

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from datetime import date, datetime, time
 from decimal import Decimal
+from enum import Enum
 from functools import lru_cache, partial
 from itertools import islice
 from typing import Any, NamedTuple
@@ -17,6 +18,8 @@ from .labels import (
     IntegerKeys,
     LabelledMapping,
     LostKeys,
+    MixedKeys,
+    ModelKeys,
     NoneKeys,
     OtherKeys,
     TimeKeys,
@@ -26,7 +29,7 @@ from .labels import (
     labelled_as,
 )
 from .standard import STANDARD_TYPES, Standard, has_varying_offset, real_class
-from .values import Labelled, LostTypeError, MismatchError, load
+from .values import PLAIN_TYPES, Labelled, LostTypeError, MismatchError, load
 
 UNKNOWN_KEYS = "had keys that are not strings; name their type, as in dict[tuple[int, int], str]"
 
@@ -68,6 +71,7 @@ def _standard_kind(label: type[LabelledMapping], cls: type) -> _KeyKind:
 
 _LITERAL_KINDS = (
     _KeyKind(IntegerKeys, (int, float), _read_literal),
+    _KeyKind(MixedKeys, (int, float), _read_literal),
     _KeyKind(NoneKeys, (), _read_none),
 )
 _KINDS = (
@@ -106,6 +110,24 @@ def find_key_label(keys: Collection[Any], texts: Collection[str]) -> type[Labell
         if all(map(_is_same_key, keys, rebuilt)):
             return kind.label
     return OtherKeys
+
+
+def find_model_key_label(
+    keys: Collection[Any], texts: Collection[str]
+) -> type[LabelledMapping] | None:
+    """Like :func:`find_key_label`, inside a model, where keys such as URLs stay text."""
+    label = find_key_label(keys, texts)
+    if label is IntegerKeys and not all(isinstance(key, int | float) for key in keys):
+        return MixedKeys
+    if label is not OtherKeys:
+        return label
+    classes = frozenset(map(type, keys))
+    is_ambiguous = str in classes and bool(_find_kinds(classes))
+    return ModelKeys if is_ambiguous or any(map(_needs_annotation, classes)) else None
+
+
+def _needs_annotation(cls: type) -> bool:
+    return issubclass(cls, tuple) or (issubclass(cls, Enum) and not issubclass(cls, PLAIN_TYPES))
 
 
 @lru_cache(maxsize=1024)

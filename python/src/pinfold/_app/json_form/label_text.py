@@ -6,7 +6,7 @@ skips whitespace. Stored jobs and results have this format, in which a space is 
 - A tab, a space and 24 bits of a checksum label the value after them.
 - A tab and a space repeat the previous label.
 - Two tabs and a space precede the place of an output in a payload.
-- A space and a tab after a labelled ``datetime`` start the name of its zone, with 7 bits for each
+- A space and a tab after a ``datetime`` start the name of its zone, with 7 bits for each
   character. Without bits, they repeat the previous zone.
 """
 
@@ -27,6 +27,7 @@ from .labels import (
     find_classes,
     label_of,
     spell_bits,
+    with_zone,
     without_label,
 )
 from .unset import dump_marked, load_marked
@@ -55,6 +56,11 @@ OUTPUT_PLACE = [f"{_TOKEN}tt ", None, _TOKEN]
 def written_label(cls: type) -> bytes:
     """Returns the whitespace that labels an instance of ``cls``."""
     return REPEATED_LABEL + "".join(label_of(cls)).replace("t", "\t").encode()
+
+
+def starts_with_label(text: bytes) -> bool:
+    """Returns ``True`` if a value has a label, or is a list whose first item has one."""
+    return text.startswith((REPEATED_LABEL, b"[" + REPEATED_LABEL))
 
 
 @lru_cache(maxsize=1024)
@@ -102,11 +108,11 @@ class Speller:
             # The result that takes this place has labels and zones of its own.
             self._label = self._zone = None
             return data
-        if not isinstance(data, Labelled) or data.label is None:
+        if not isinstance(data, Labelled):
             return self._spell_parts(data)
-        opening, plain = self.open(data.label), without_label(data)
+        opening, plain = data.label and self.open(data.label), without_label(data)
         inner = self.add_zone(plain, data.zone) if data.zone else self._spell_parts(plain)
-        return [opening, inner, self.END]
+        return [opening, inner, self.END] if opening else inner
 
     def _spell_parts(self, data: Any) -> Any:
         if isinstance(data, dict):
@@ -169,7 +175,7 @@ def _attach(data: Any) -> Any:
         keys = (key for key in data if not key.startswith(_TOKEN))
         converted = dict(zip(keys, parts, strict=True))
     else:
-        return data
+        return with_zone(*data.split(_TOKEN)) if type(data) is str and _TOKEN in data else data
     has_labels = any(isinstance(part, Labelled) for part in parts)
     return LABELLED_TYPES[type(data)](converted) if has_labels else converted
 
@@ -177,15 +183,6 @@ def _attach(data: Any) -> Any:
 def _attach_each(items: Iterator[Any]) -> Iterator[Any]:
     for item in items:
         if type(item) is str and item.startswith(_TOKEN):
-            labelled = attach_label(_attach(next(items)), item.removeprefix(_TOKEN))
-            has_zone = isinstance(labelled, str) and _TOKEN in labelled
-            yield _split_zone(labelled) if has_zone else labelled
+            yield attach_label(_attach(next(items)), item.removeprefix(_TOKEN))
         else:
             yield _attach(item)
-
-
-def _split_zone(labelled: Any) -> Any:
-    text, _, zone = labelled.partition(_TOKEN)
-    moment = type(labelled)(text)
-    moment.label, moment.tag, moment.zone = labelled.label, labelled.tag, zone
-    return moment

@@ -8,11 +8,15 @@ from datetime import datetime, timedelta
 from enum import Enum
 from typing import Any
 
+from .keys import find_model_key_label
 from .label_text import Speller, load_labelled, written_label
 from .labels import (
     STANDARD_LABELS,
     WITHOUT_PLAIN_FORM,
+    IntegerKeys,
     LabelledMapping,
+    ModelKeys,
+    OtherKeys,
     SortedItems,
     Tag,
     Unlabelled,
@@ -33,9 +37,13 @@ from .values import (
     MismatchError,
     image_of,
     is_model,
+    is_short_of_space,
 )
 
 _MAX_DAYS = timedelta.max.days
+
+_MODEL_KEYS, _OTHER_KEYS = written_label(ModelKeys), written_label(OtherKeys)
+"""Unlike a job, the caller of ``result()`` rejects the first of these labels like the second."""
 
 
 def with_labels(
@@ -46,7 +54,8 @@ def with_labels(
     ``added_class`` returns the class as which the application's serializer converts a class.
     ``classes`` receives the class of each label.
     """
-    speller = Speller()
+    speller, has_zones = Speller(), not is_short_of_space.get()
+    pydantic_depth = 0
 
     def visit(value: Any, data: Any, declared: object = None) -> Any:
         cls: type = type(value)
@@ -60,13 +69,16 @@ def with_labels(
         is_evident = declared in (cls, cls.__name__) and not isinstance(data, dict | list)
         if stored is None or type(stored) is bool:
             return data
-        zone = isinstance(value, datetime) and not added and type(stored) is str and zone_of(value)
-        if is_evident and added is None and cls is not bytes and not zone:
-            return data
+        is_moment = isinstance(value, datetime) and not added and type(stored) is str
+        zone = is_moment and has_zones and zone_of(value)
+        if is_evident and added is None and cls is not bytes:
+            return speller.add_zone(data, zone) if zone else data
         if not is_tag and is_tagged(data):
             # With a label, a mapping that has these keys would be taken for a union's object.
             return visit_parts(value, data)
-        if added or isinstance(stored, LabelledMapping):
+        if pydantic_depth and not added and type(stored) in (IntegerKeys, OtherKeys):
+            labelled = find_model_key_label(value, stored) or dict
+        elif added or isinstance(stored, LabelledMapping):
             labelled = added or type(stored)
         else:
             labelled = labelled_as(cls)
@@ -83,6 +95,7 @@ def with_labels(
         return [opening, {**data, "value": stored} if is_tag else stored, speller.END]
 
     def visit_parts(value: Any, data: Any) -> Any:
+        nonlocal pydantic_depth
         if type(data) is SortedItems:
             return list(map(visit, data.values, data))
         # Pydantic has its own rules for unions.
@@ -99,7 +112,11 @@ def with_labels(
             is_typed = type(data) is not UntypedFields
             types = {it.name: it.type if is_typed else None for it in dataclasses.fields(value)}
             if data.keys() <= types.keys():
-                return {it: visit(getattr(value, it), data[it], types[it]) for it in data}
+                # The keys in a Pydantic dataclass follow the rule for models.
+                is_pydantic = hasattr(value, "__pydantic_fields__")
+                pydantic_depth += is_pydantic
+                data = {it: visit(getattr(value, it), data[it], types[it]) for it in data}
+                pydantic_depth -= is_pydantic
         return data
 
     return visit(value, data)
@@ -139,6 +156,7 @@ def dump_unlabelled(
 
 def load_result(text: bytes) -> Any:
     """Parses a result for its own annotation. Only :class:`UnlabelledUntyped` concerns that."""
+    text = text.replace(_MODEL_KEYS, _OTHER_KEYS)
     return load_labelled(
         text.removeprefix(written_label(Unlabelled)).removeprefix(written_label(UnlabelledAdded))
     )
