@@ -21,6 +21,7 @@ LEAVE_WORK = [
     "process_join",
     "thread_join",
     "queue_join",
+    "shell_run_in_its_own_session",
     "shell_wait",
     "shell_communicate_without_spaces",
     "busy_thread",

@@ -161,6 +161,13 @@ def shell_run():
 
 
 @app.task
+def shell_run_in_its_own_session():
+    report_in("communicate")
+    stdin = os.pipe()[0]
+    subprocess.run("cat | cat", shell=True, stdin=stdin, start_new_session=True, check=True)
+
+
+@app.task
 def shell_call_of_one_word():
     report_in("_try_wait")
     subprocess.call("cat", shell=True, stdin=os.pipe()[0])

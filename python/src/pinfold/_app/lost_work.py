@@ -74,12 +74,13 @@ def _is_shell(program: object) -> bool:
 def _leaves_none(frame: FrameType) -> bool:
     """Returns ``True`` for a call that leaves no work, whatever its inner calls wait for.
 
-    ``subprocess.run`` kills its program, and the supervisor kills that program's children. The
-    ``get`` of a ``multiprocessing`` queue starts no work.
+    ``subprocess.run`` kills its program, and the supervisor kills that program's children, unless
+    they are in another session. The ``get`` of a ``multiprocessing`` queue starts no work.
     """
     location = _location(frame)
     if location in (("subprocess", "run"), ("subprocess", "call")):
-        return True
+        options = frame.f_locals.get("kwargs", {})
+        return not (options.get("start_new_session") or options.get("preexec_fn"))
     if location == ("multiprocessing.managers", "_callmethod"):
         return frame.f_locals.get("methodname") == "get"
     return location == ("multiprocessing.queues", "get")
