@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use pinfold_client::ErrorKind;
 use pinfold_recipes::app::{App, AttemptError, Error, Handlers, Job, Output, Task, TaskOptions};
+use pinfold_recipes::internal::inherit_defaults;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -85,7 +86,7 @@ impl Session {
         }
         let options = serde_json::from_value(options.into())
             .map_err(|error| Error::new(ErrorKind::InvalidArgument, error.to_string()))?;
-        Ok((Output::with_inputs(&args.into(), inputs), options))
+        Ok((Output::with_inputs(&args.into(), inputs), inherit_defaults(options)))
     }
 
     async fn stop(&mut self) -> Result<(), Error> {
