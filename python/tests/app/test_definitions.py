@@ -77,6 +77,29 @@ def test_every_way_to_submit_inherits(apps, hosts: str, tmp_path: Path) -> None:
         assert set(wait_for_done(api, "report", 4)) == {7}
 
 
+@pytest.mark.extended
+def test_failure_job_inherits_no_further_one(apps) -> None:
+    def report(_failure: object = None) -> None:
+        raise pinfold.Fatal("the mail server is down")
+
+    first = apps[0].task(report, name="first", on_failure="second")
+    apps[1].task(report, name="second", on_failure="first")
+    with apps[0].worker(), apps[1].worker():
+        first.submit()
+        while not apps[0].jobs("failed", "second"):
+            time.sleep(0.02)
+    assert len(apps[0].jobs()) == 2
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("options", [{}, {"key_until": "finished"}, {"replace": True}])
+def test_current_key_counts_although_a_former_one_has_failed(apps, options) -> None:
+    renamed = apps[0].task(max_attempts, name="new", aliases=["old"], key="k", **options)
+    apps[1].remote("old", key="k", **options).submit().cancel()
+    waiting = apps[1].remote("new", key="k", **options).submit()
+    assert renamed.submit().id == waiting.id
+
+
 def test_job_moves_to_a_worker_with_the_needs_that_it_inherits(apps) -> None:
     plain, able = apps
     plain.task(lambda: "plain", name="render", needs=["gpu"], max_attempts=1)
@@ -131,15 +154,16 @@ def test_relay_finds_a_former_key_and_a_row_that_an_old_relay_refused(apps, tmp_
     old.remote("charge", key="17").submit(17)
 
     with closing(connect()) as database, database:
+        old.remote("mail").submit_in(database)
         charge.submit_in(database, 17)
         old.remote("charge", key="18").submit_in(database, 18)
         charge.submit_in(database, 18)
-        old.remote("mail").submit_in(database)
         error = 'unknown option "own"; a later release may have written it'
         database.execute("UPDATE pinfold_outbox SET error = ? WHERE task = 'mail'", [error])
     with new.worker():
         wait_for_done(new, "mail", 1)
-    assert [job.args for job in new.jobs(task=charge)] == [(17,), (18,)]
+        wait_for_done(new, "billing.charge", 2)
+    assert [job.args for job in new.jobs()] == [(17,), (), (18,)]
 
 
 @pytest.mark.extended

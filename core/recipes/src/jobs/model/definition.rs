@@ -151,7 +151,7 @@ impl Definition {
 
     /// Returns the options that a job takes from this definition.
     fn inherited_by(&self, options: &StoredOptions) -> OptionSet {
-        options.own.map_or(OptionSet::EMPTY, |own| self.defined.without(own))
+        options.closed_options().map_or(OptionSet::EMPTY, |closed| self.defined.without(closed))
     }
 
     /// Returns what [`JobHead::needs_own_process`] will once the job has inherited.
@@ -229,7 +229,16 @@ impl StoredOptions {
 
     /// Returns `true` if the job's `on_failure` may be that of a definition.
     pub(crate) fn may_inherit_on_failure(&self) -> bool {
-        self.own.is_some_and(|own| !own.contains(Inheritable::OnFailure))
+        self.closed_options().is_some_and(|closed| !closed.contains(Inheritable::OnFailure))
+    }
+
+    /// Returns the options that the job does not inherit, or `None` if it inherits none.
+    ///
+    /// No App can see a cycle of `on_failure` tasks that passes through another App, so a job that
+    /// reports a failure does not inherit a further one.
+    fn closed_options(&self) -> Option<OptionSet> {
+        let own = self.own?;
+        Some(if self.failure_type.is_some() { own.with(Inheritable::OnFailure) } else { own })
     }
 }
 

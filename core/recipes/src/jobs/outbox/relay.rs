@@ -241,6 +241,15 @@ impl Relay {
         loop {
             let started_at = Instant::now();
             let is_active = *is_leader.borrow_and_update() || role.is_helping();
+            // The refused rows come first, to keep their order. A relay of 0.2.0 can refuse more
+            // while it helps this one.
+            if is_active && reopened_at.is_none_or(|at| at.elapsed() > REOPEN_INTERVAL) {
+                match self.reopen_remote_rows().await {
+                    Ok(()) => reopened_at = Some(started_at),
+                    Err(error) => tracing::debug!(table = self.table, error, "cannot reopen rows"),
+                }
+            }
+
             // A standby needs only the first row, to see whether another relay moves it.
             let limit = if is_active { PAGE } else { 1 };
             let progress = match self.list(pacing.skipped.unwrap_or_default(), limit).await {
@@ -267,14 +276,6 @@ impl Relay {
                 obstacle: Some(error),
                 ..RelayProgress::default()
             });
-
-            // A relay of 0.2.0 can keep refusing rows while it helps this one.
-            if is_database_healthy && reopened_at.is_none_or(|at| at.elapsed() > REOPEN_INTERVAL) {
-                reopened_at = Some(Instant::now());
-                if let Err(error) = self.reopen_remote_rows().await {
-                    tracing::debug!(table = self.table, error, "cannot reopen refused outbox rows");
-                }
-            }
 
             role.record(progress.has_moved, progress.has_found);
             if is_database_healthy

@@ -129,13 +129,14 @@ impl ScheduleRecord {
     }
 
     /// Returns `true` if both schedules submit the same arguments at the same times, with the same
-    /// abilities and metadata.
+    /// abilities, metadata and fairness key.
     pub(crate) fn has_same_runs(&self, other: &ScheduleRecord) -> bool {
         let [own, others] = [self, other].map(|record| &record.head.job.options);
         self.head.timing == other.head.timing
             && self.payload == other.payload
             && own.needs.abilities().eq(others.needs.abilities())
             && own.metadata == others.metadata
+            && own.fairness_key == others.fairness_key
     }
 
     pub(crate) fn overlap(&self) -> Overlap {
