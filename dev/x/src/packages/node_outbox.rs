@@ -33,6 +33,8 @@ fn package() -> PathBuf {
 /// Returns a `node_modules` directory with the newest drivers and query builders.
 pub(crate) fn drivers() -> Result<PathBuf> {
     let drivers = third_party::node_modules("node-databases", PACKAGES)?;
+    // Several parts need the driver, and two builds of it would overwrite each other's files.
+    let _building = files::lock(&drivers.with_file_name("build.lock"))?;
     if !drivers.join("better-sqlite3/build/Release/better_sqlite3.node").exists() {
         // If it has to be compiled, optimising it would take several minutes.
         let mut npm = node::npm(&drivers.join(".."))?;
