@@ -62,6 +62,7 @@ const ROUTES: &[(&str, Level)] = &[
     ("GET /console/api", Public),
     ("GET /console/api/children", Administrator),
     ("GET /console/api/dependents", Administrator),
+    ("GET /console/api/retry-preview", Administrator),
     ("GET /console/api/ensemble", Administrator),
     ("GET /console/api/history", Administrator),
     ("GET /console/api/holders", Administrator),

@@ -187,9 +187,9 @@ fn job_may_wait_after_the_calm_phase_or_any_outage() {
 
 #[test]
 fn handler_is_neither_cancelled_nor_killed_in_the_grace_period() {
-    let ledger = |event, line| format!("start a/1 j 1 1 1; stop a; {event}; grace a {line}");
+    let ledger = |event, line| format!("start a/1 j 1 1 3; stop a; {event}; grace a {line}");
     assert_accepted(&ledger("end a/1 j 1 done", 3));
-    for event in ["end a/1 j 1 stopped", "start b/1 j 2 1 1"] {
+    for event in ["end a/1 j 1 stopped", "start b/1 j 2 1 3"] {
         assert_accepted(&ledger(event, 2));
         assert_rejected(&ledger(event, 3), "grace period");
         assert_accepted(&format!("call cancel j; reply yes; {}", ledger(event, 5)));
