@@ -154,16 +154,17 @@ def test_relay_finds_a_former_key_and_a_row_that_an_old_relay_refused(apps, tmp_
     old.remote("charge", key="17").submit(17)
 
     with closing(connect()) as database, database:
-        old.remote("mail").submit_in(database)
-        charge.submit_in(database, 17)
+        old.remote("billing.charge", key="17").submit_in(database, 17)
         old.remote("charge", key="18").submit_in(database, 18)
-        charge.submit_in(database, 18)
+        old.remote("billing.charge", key="18").submit_in(database, "a later row")
+        old.remote("mail").submit_in(database)
         error = 'unknown option "own"; a later release may have written it'
-        database.execute("UPDATE pinfold_outbox SET error = ? WHERE task = 'mail'", [error])
+        database.execute("UPDATE pinfold_outbox SET error = ? WHERE task = 'charge'", [error])
+        # An App that is still open would relay its own rows after the commit.
+        old.close()
     with new.worker():
         wait_for_done(new, "mail", 1)
-        wait_for_done(new, "billing.charge", 2)
-    assert [job.args for job in new.jobs()] == [(17,), (), (18,)]
+    assert [job.args for job in new.jobs(task=charge)] == [(17,), (18,)]
 
 
 @pytest.mark.extended
