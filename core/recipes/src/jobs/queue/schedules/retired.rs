@@ -60,10 +60,9 @@ impl Schedules {
         let Some((data, stat)) = none_if_unreadable(self.client.get(&path).await)? else {
             return Ok((wanted, None));
         };
+        // The task may have been renamed. A stored schedule is replaced whatever its task, too.
         let record = match ScheduleRecord::read(&data, &stat) {
-            Ok(before) if before.task() == wanted.task() && !self.has_expired(&stat) => {
-                wanted.replacing(&before)
-            }
+            Ok(before) if !self.has_expired(&stat) => wanted.replacing(&before),
             _ => wanted,
         };
         Ok((record, Some(MultiOp::delete(path, stat.version))))
