@@ -8,7 +8,7 @@ use crate::jobs::queue::follow::WorkflowFollower;
 use crate::jobs::record::JobId;
 use crate::jobs::record::compact::CompactId;
 
-/// What a loop has yielded so far, and the watches with which it continues.
+/// The state of one loop over a workflow's counts: its follower, and the last counts.
 #[derive(Default)]
 pub(super) struct Following {
     follower: Option<Box<WorkflowFollower>>,

@@ -73,7 +73,7 @@ pub struct JobIds {
     in_backoff: Vec<String>,
     /// The commonest messages of the jobs, if the query selects an error.
     messages: Vec<MessageCount>,
-    /// What a retry of the jobs would also revive, if the caller has asked for that.
+    /// The other jobs that a retry would revive, if the caller has requested a preview.
     retry: Option<RetryPreview>,
     /// The highest czxid of the jobs' znodes. It is text, because JavaScript could round a number.
     zxid: String,

@@ -210,7 +210,7 @@ impl Definition {
         let source = |option| if inherited.contains(option) { &self.values } else { job };
         let initial_ms = source(Inheritable::InitialBackoff).backoff.initial_ms;
         let default = JobBackoff::default();
-        // A maximum that nobody has chosen follows the initial backoff.
+        // If neither the caller nor the definition sets a maximum, it is derived again.
         let is_open = job.own.is_some_and(|own| !own.contains(Inheritable::MaxBackoff));
         let max_ms = match job.backoff {
             _ if inherited.contains(Inheritable::MaxBackoff) => self.max_backoff_ms,

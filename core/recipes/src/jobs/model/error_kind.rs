@@ -4,7 +4,7 @@ use crate::jobs::model::job::{FoundJob, Place};
 
 /// The maximum length of a pattern, in bytes.
 const MAX_PATTERN: usize = 200;
-/// The number of bytes by which messages of one pattern are told apart.
+/// The length of the prefix that distinguishes the messages of one pattern, in bytes.
 const MAX_SHORT_MESSAGE: usize = 256;
 /// The words after which a number identifies the error, as in `Errno 28`.
 const CODE_WORDS: [&str; 4] = ["code", "errno", "error", "signal"];

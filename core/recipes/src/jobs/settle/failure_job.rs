@@ -82,7 +82,7 @@ where
         };
 
         // No submit has reserved room for an inherited job, so waiting for that could stop the
-        // queue for good. A failure first gives up its stack trace.
+        // queue permanently. The job is only skipped once the failure's trace has been dropped.
         let is_inherited =
             letter.job.as_ref().is_some_and(|job| job.options.may_inherit_on_failure());
         if error.is(QuotaExceeded) && is_inherited && letter.trace.is_empty() {

@@ -17,7 +17,7 @@ use crate::jobs::record::{JobId, PublishedDefinitions, StoredOptions, is_default
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct TaskDefinitions(pub(crate) BTreeMap<String, DefinedTask>);
 
-/// What an App's code says about the jobs of one task.
+/// The definition of one task in an App's code.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct DefinedTask {
     #[serde(flatten)]

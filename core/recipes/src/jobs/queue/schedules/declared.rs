@@ -198,8 +198,8 @@ impl Schedules {
         Ok(is_own.then_some((record, version)))
     }
 
-    /// Removes a schedule if it was declared for one of `tasks`, and is not paused. One that
-    /// `is_spared` for another version is only removed if it is the twin of a wanted schedule.
+    /// Removes a schedule if it was declared for one of `tasks`, and is not paused. If
+    /// `is_spared` is set, another version declares it, so only a twin is removed.
     ///
     /// Returns `true` if the schedule was retired.
     async fn remove_stale(
