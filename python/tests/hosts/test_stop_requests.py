@@ -20,6 +20,7 @@ import pinfold, pinfold.asyncio
 kind, hosts, grace = sys.argv[1], sys.argv[2], float(sys.argv[3])
 # Signals can continue after the worker has stopped.
 signal.signal(signal.SIGINT, signal.SIG_IGN)
+exec(sys.argv[5])
 
 def handler(*_):
     print("started", file=sys.stderr)
@@ -59,10 +60,14 @@ def server() -> Iterator[pinfold.Server]:
 
 @contextmanager
 def busy_worker(
-    server: pinfold.Server, kind: str, grace: float, work: str = "time.sleep(1000)"
+    server: pinfold.Server,
+    kind: str,
+    grace: float,
+    work: str = "time.sleep(1000)",
+    preparation: str = "",
 ) -> Iterator[subprocess.Popen[str]]:
-    """Yields a worker whose handler runs the code `work`."""
-    command = [sys.executable, "-c", PROGRAM, kind, server.address, str(grace), work]
+    """Yields a worker whose handler runs the code `work`, in a program that runs `preparation`."""
+    command = [sys.executable, "-c", PROGRAM, kind, server.address, str(grace), work, preparation]
     with subprocess.Popen(command, stderr=subprocess.PIPE, text=True) as worker:
         try:
             with pinfold.Client(server.address) as client, pinfold.Master(client, "/app"):
@@ -104,6 +109,18 @@ libc.sleep(1)
 time.sleep(0.5)
 """
     with busy_worker(server, kind, 100, work) as worker:
+        assert place_after_exit(server, worker) == "done"
+
+
+def test_signal_before_the_start_has_returned_leaves_a_handler_its_grace(
+    server: pinfold.Server,
+) -> None:
+    preparation = """
+signalled, start = threading.Event(), pinfold.Worker.start
+pinfold.Worker.start = lambda worker: (start(worker), signalled.wait(), time.sleep(0.1))
+"""
+    work = "os.kill(os.getpid(), signal.SIGTERM); signalled.set(); time.sleep(0.7)"
+    with busy_worker(server, "app", 100, work, preparation) as worker:
         assert place_after_exit(server, worker) == "done"
 
 

@@ -37,7 +37,7 @@ def _counting_requests(listener: Callable[[int], object]) -> Iterator[StopReques
 
 
 @contextmanager
-def on_stop_request(listener: Callable[[int], object]) -> Iterator[None]:
+def _on_stop_request(listener: Callable[[int], object]) -> Iterator[None]:
     """Passes ``listener`` the number of new requests, for each signal that is not a copy.
 
     The block exits only once no copy can arrive, because that would kill the process.
@@ -51,7 +51,7 @@ def on_stop_request(listener: Callable[[int], object]) -> Iterator[None]:
 
 @asynccontextmanager
 async def _on_stop_request_async(listener: Callable[[int], object]) -> AsyncIterator[None]:
-    """Acts like :func:`on_stop_request`, without blocking the event loop."""
+    """Acts like :func:`_on_stop_request`, without blocking the event loop."""
     with _counting_requests(listener) as requests:
         try:
             yield
@@ -61,8 +61,35 @@ async def _on_stop_request_async(listener: Callable[[int], object]) -> AsyncIter
 
 def run_blocking(recipe: Any, grace: float | None) -> None:
     """Runs a recipe of the synchronous client until it ends or a signal arrives, then stops it."""
+
+    def start() -> None:
+        if not recipe._started:
+            recipe.start()
+
+    def stop(timeout: float | None) -> None:
+        # The handle is invalid if the recipe never started.
+        with suppress(InvalidHandleError):
+            recipe.stop(timeout)
+
+    seconds(grace)
+    recipe._client._guard()
+    run_until_signal(start, recipe.wait, stop, grace)
+
+
+def run_until_signal(
+    start: Callable[[], object],
+    wait: Callable[[], object],
+    stop: Callable[[float | None], object],
+    grace: float | None,
+    is_working: Callable[[], bool] = lambda: False,
+) -> None:
+    """Calls ``start`` and ``wait``, which a signal interrupts, and then ``stop``.
+
+    The first signal lets ``start`` finish if ``is_working``, so that a handler that has already
+    been called gets its grace period.
+    """
     requests = 0
-    is_in_step = False
+    is_in_step, is_starting = False, True
     callers_error = sys.exc_info()[1]
 
     def may_interrupt() -> bool:
@@ -70,7 +97,8 @@ def run_blocking(recipe: Any, grace: float | None) -> None:
         # because a finalizer may have swallowed the first.
         error = sys.exc_info()[1]
         is_unwinding = isinstance(error, KeyboardInterrupt) and error is not callers_error
-        return is_in_step and not is_unwinding
+        is_spared = is_starting and requests < 2 and is_working()
+        return is_in_step and not is_unwinding and not is_spared
 
     # Every blocking call of the client can be interrupted.
     interrupt_step = interrupter(may_interrupt)
@@ -80,7 +108,7 @@ def run_blocking(recipe: Any, grace: float | None) -> None:
         requests += count
         interrupt_step()
 
-    def completes(step: Callable[[], None]) -> bool:
+    def completes(step: Callable[[], object]) -> bool:
         """Runs ``step``, and returns ``False`` if a signal interrupts it."""
         nonlocal is_in_step
         try:
@@ -94,20 +122,16 @@ def run_blocking(recipe: Any, grace: float | None) -> None:
         return True
 
     def serve() -> None:
-        if requests:
-            return
-        if not recipe._started:
-            recipe.start()
-        recipe.wait()
+        nonlocal is_starting
+        try:
+            if not requests:
+                start()
+        finally:
+            is_starting = False
+        if not requests:
+            wait()
 
-    def stop(timeout: float | None) -> None:
-        # The handle is invalid if the recipe never started.
-        with suppress(InvalidHandleError):
-            recipe.stop(timeout)
-
-    seconds(grace)
-    recipe._client._guard()
-    with on_stop_request(interrupt):
+    with _on_stop_request(interrupt):
         try:
             completes(serve)
         finally:
