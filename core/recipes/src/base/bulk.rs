@@ -15,7 +15,7 @@ use pinfold_client::{Client, Error, MultiOp, Pending, ReadOp, ReadResult, Stat};
 pub(crate) use reads::{Reads, ReplySize};
 pub(crate) use transfers::{
     PendingWrite, get, get_estimated, get_sized, has_unsent_in_order, is_paced, multi,
-    multi_in_order, small_writes_in_order,
+    multi_in_order, paced_batch_limit, reply_bytes, small_writes_in_order,
 };
 
 use crate::base::session::{ErrorClass, classify};

@@ -217,6 +217,9 @@ pub(crate) struct Scheduling {
     /// [`JobHead::is_ordinary`] reads it. A job that its worker returns `unstarted` keeps it.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) ordinary: bool,
+    /// Whether another job waits for this ordinary assignment, so that its result is urgent.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) awaited: bool,
     /// Whether the handler of this assignment has returned, and its outcome waits to be stored.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) ended: bool,

@@ -1,6 +1,7 @@
 //! The worker, which runs the jobs that a master assigns to it.
 
 pub(crate) mod assignment;
+mod commit_interval;
 pub(crate) mod definitions;
 pub(crate) mod details;
 pub(crate) mod functions;

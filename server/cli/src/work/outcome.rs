@@ -62,7 +62,7 @@ pub(super) async fn record(
             }
             let OutcomeReport { outcome, reason, trace } = describe(host, job, &ended);
             let has_result = matches!(ended, HandlerOutcome::Done(_));
-            match host.finish(job, ended).await {
+            match host.finish_patiently(job, ended).await {
                 // The worker has failed the attempt, because the result is too large.
                 Err(error) if has_result && error.kind() == ErrorKind::InvalidArgument => {
                     is_unseen = true;

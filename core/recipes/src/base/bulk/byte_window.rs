@@ -23,7 +23,7 @@ pub(super) const OVERHEAD_BYTES: usize = 100;
 /// Replies may queue for the session timeout divided by this number.
 const DELAY_DIVISOR: u32 = 20;
 
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug)]
 pub(super) struct ByteWindow {
     bytes: usize,
     /// The shortest time that a small transfer has taken. The rest of a transfer's time delays the

@@ -109,6 +109,11 @@ impl Graph {
         backlog.on_job_read(job, generation, ready, now);
     }
 
+    /// Returns `true` if another job is known to wait for `job`.
+    pub(crate) fn has_dependents(&self, job: &JobId) -> bool {
+        !self.inputs.is_empty() && CompactId::of(job).is_some_and(|job| self.is_awaited(job))
+    }
+
     /// Keeps the results that an assigned job needs.
     pub(crate) fn on_assigned(&mut self, job: &JobId, links: &Links, now: Instant) {
         if !links.placeholders().is_empty()

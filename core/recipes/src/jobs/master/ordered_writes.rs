@@ -80,6 +80,8 @@ struct OpenMulti {
     batch: Batch,
     ops: Vec<MultiOp>,
     bytes: usize,
+    /// Whether a record is so large that the multi must wait until the connection has room.
+    is_paced: bool,
     /// The servers' time at the first assignment.
     now_ms: i64,
 }
@@ -182,16 +184,18 @@ impl<'a> OrderedWrites<'a> {
         let sizes = ops.iter().chain([&delete]).map(|op| self.client.multi_op_size(op));
         let bytes: usize = sizes.sum();
 
-        let is_shared = shares_token && !bulk::is_paced(&ops) && self.may_share();
+        let is_shared = shares_token && self.may_share();
         // A worker starts the assignments of one multi in the order of their IDs.
         let last = self.open.batch.assignments.last();
         let is_in_order = last.is_none_or(|last| last.ready.job < ready.job);
-        let fits = self.open.bytes + bytes <= bulk::batch_limit(self.client);
+        let is_paced = bulk::is_paced(&ops);
+        let fits = self.open.bytes + bytes <= self.max_bytes(is_paced || self.open.is_paced);
         if !(is_shared && is_in_order && fits) {
             self.flush();
         }
 
         let open = &mut self.open;
+        open.is_paced |= is_paced;
         if !open.batch.assignments.iter().rev().any(|other| other.worker == *worker) {
             let check = MultiOp::Check { path: self.layout.worker(worker), version: -1 };
             open.bytes += self.client.multi_op_size(&check);
@@ -210,6 +214,12 @@ impl<'a> OrderedWrites<'a> {
         }
     }
 
+    /// Returns the size up to which assignments share a multi, in bytes.
+    fn max_bytes(&self, is_paced: bool) -> usize {
+        let limit = bulk::batch_limit(self.client);
+        if is_paced { limit.min(bulk::paced_batch_limit(self.client)) } else { limit }
+    }
+
     fn may_share(&mut self) -> bool {
         if matches!(self.sharing, Sharing::SuspendedUntil(until) if until <= Instant::now()) {
             self.sharing = Sharing::Allowed;
@@ -224,6 +234,7 @@ impl<'a> OrderedWrites<'a> {
         // `assigned_head` clears the kind of assignment, which the scheduler has just chosen.
         head.scheduling.offer = ready.head.scheduling.offer;
         head.scheduling.ordinary = ready.head.scheduling.ordinary;
+        head.scheduling.awaited = ready.head.scheduling.awaited;
         if is_planted(self.client, Failpoint::OrdinaryOnlyAttempt)
             && head.options.max_attempts == Some(1)
         {
@@ -247,10 +258,10 @@ impl<'a> OrderedWrites<'a> {
         let version = link.is_some().then_some(self.expected_version);
         // `is_deposed` relies on the position of the first operation.
         let ops = [self.check.clone()].into_iter().chain(link).chain(self.open.ops.drain(..));
-        let pending = if count > 1 {
-            bulk::small_writes_in_order(self.client, ops.collect())
-        } else {
+        let pending = if std::mem::take(&mut self.open.is_paced) {
             bulk::multi_in_order(self.client, ops.collect())
+        } else {
+            bulk::small_writes_in_order(self.client, ops.collect())
         };
         self.sent.push_back((SentWrite::Assignments { batch, version }, pending));
     }

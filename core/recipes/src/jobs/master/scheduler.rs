@@ -237,19 +237,21 @@ impl Scheduler {
         let limits = TimeLimits::new(terms.timeouts, terms.number, state.isolates());
 
         if terms.is_ordinary {
-            self.deadlines.await_start(job, worker, limits, age, self.now);
+            if limits.limit_attempt() || state.downloads.contains(job) {
+                self.deadlines.await_start(job, worker, limits, age, self.now);
+            }
         } else if terms.is_offer {
             let check_delay = self.limiter.start_check_delay(job);
             let wait = OfferWait { check_delay, transfer_time: state.downloads.transfer_time() };
             self.deadlines.offer(job, worker, limits, age, wait, self.now);
-            if state.downloads.contains(job) {
-                self.deadlines.watch(job, worker);
-            }
         } else {
             // A claimed job counts as started.
             state.downloads.remove(job);
             self.limiter.on_started(job, self.now);
             self.deadlines.start(job, worker, limits, age, self.now);
+        }
+        if state.downloads.contains(job) {
+            self.deadlines.watch(job, worker);
         }
     }
 

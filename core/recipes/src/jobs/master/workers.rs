@@ -328,7 +328,7 @@ impl Workers {
                 state.has_room() && is_next && is_safe && !is_reserved(reservations, id)
             });
         }
-        pool.retain(|(_, (_, state))| state.downloads.admits(ready.payload.len()));
+        pool.retain(|(_, (_, state))| state.downloads.admits(&ready.payload));
 
         // A job only waits at a busy worker if no other worker can start it at once.
         prefer(&mut pool, WorkerState::has_free_slot);

@@ -5,8 +5,8 @@
 //! of the attempt, the timer enforces the job's own limits.
 //!
 //! Most jobs finish before the master needs to know whether they have started. The master only
-//! reads a start record for an offer that is large, has a short deadline, counts against a rate
-//! limit or has become overdue.
+//! reads a start record for a job that is large, has a short deadline, counts against a rate limit
+//! or has become overdue.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -68,6 +68,11 @@ impl TimeLimits {
     pub(crate) fn new(timeouts: Timeouts, number: u32, is_supervised: bool) -> TimeLimits {
         let slack = if is_supervised { SUPERVISOR_SLACK } else { Duration::ZERO };
         TimeLimits { timeouts, slack, number }
+    }
+
+    /// Returns `true` if a running attempt has any deadline.
+    pub(crate) fn limit_attempt(&self) -> bool {
+        self.timeouts.start_to_close_ms > 0 || self.timeouts.heartbeat_ms > 0
     }
 
     fn next_beat(&self, now: Instant) -> Option<Instant> {
@@ -171,7 +176,7 @@ impl Deadlines {
         self.track_unstarted(job, worker, limits, Stage::Offered { check_at, withdraw_at, age });
     }
 
-    /// Starts tracking an ordinary assignment that was made `age` ago, if it has a limit.
+    /// Starts tracking an ordinary assignment that was made `age` ago.
     pub(crate) fn await_start(
         &mut self,
         job: &JobId,
@@ -180,10 +185,8 @@ impl Deadlines {
         age: Duration,
         now: Instant,
     ) {
-        if limits.timeouts.start_to_close_ms > 0 || limits.timeouts.heartbeat_ms > 0 {
-            let stage = Stage::Offered { check_at: now + WITHDRAWAL_DELAY, withdraw_at: None, age };
-            self.track_unstarted(job, worker, limits, stage);
-        }
+        let stage = Stage::Offered { check_at: now + WITHDRAWAL_DELAY, withdraw_at: None, age };
+        self.track_unstarted(job, worker, limits, stage);
     }
 
     fn track_unstarted(&mut self, job: &JobId, worker: &str, limits: TimeLimits, stage: Stage) {
@@ -194,7 +197,7 @@ impl Deadlines {
         }
     }
 
-    /// Makes the master find out about the start of a tracked offer as soon as it is recorded.
+    /// Makes the master find out about the start of a tracked job as soon as it is recorded.
     pub(crate) fn watch(&mut self, job: &JobId, worker: &str) {
         self.watched.entry(worker.to_owned()).or_default().entry(job.clone()).or_default();
     }

@@ -27,22 +27,22 @@ pub const HANDOVER_TIMEOUT: Duration = Duration::from_millis(250);
 /// steps take [`OFFER_TIMEOUT`] is replaced.
 const MAX_HANDOVER_TIMEOUT: Duration = OFFER_TIMEOUT.saturating_mul(2);
 
-/// The size of the largest payload that does not count as a download, in bytes. Together with
-/// [`MAX_DOWNLOAD_BYTES`], this bounds the memory of the jobs that a worker prefetches.
-const MAX_SMALL_PAYLOAD: usize = 16 << 10;
+/// The part of each payload that does not count as a download, in bytes. The number of a worker's
+/// jobs already bounds the sum of these parts.
+const PAYLOAD_ALLOWANCE: usize = 16 << 10;
 
-/// The total size of a worker's large unstarted offers at which it receives no more, in bytes.
-const MAX_DOWNLOAD_BYTES: usize = 1 << 20;
-/// The lowest rate at which a worker is expected to download its offers, in bytes per second.
+/// The total size of a worker's [`Downloads`] at which it receives no more, in bytes.
+pub(crate) const MAX_DOWNLOAD_BYTES: usize = 1 << 20;
+/// The lowest rate at which a worker is expected to download its jobs, in bytes per second.
 const MIN_DOWNLOAD_RATE: usize = 128 << 10;
 
 impl JobHead {
     /// Returns `true` if the next assignment of this waiting job may be an ordinary one.
     ///
     /// A job may have at most one run that does not count. Each earlier assignment must therefore
-    /// have been an ordinary one that its live worker returned unstarted. Debouncing, limits, short
-    /// deadlines and [`Downloads`] all depend on the exact time of the start.
-    pub(crate) fn may_be_ordinary(&self, payload_bytes: usize) -> bool {
+    /// have been an ordinary one that its live worker returned unstarted. Debouncing, limits and
+    /// short deadlines all depend on the exact time of the start.
+    pub(crate) fn may_be_ordinary(&self) -> bool {
         let has_never_run = self.scheduling.assignments == 0 || self.is_unstarted_ordinary();
         has_never_run
             && !self.is_last_attempt()
@@ -50,7 +50,6 @@ impl JobHead {
             && !self.options.is_debounced()
             && self.options.key_limit.is_none()
             && delivery_timeout(self.options.timeouts) == OFFER_TIMEOUT
-            && payload_bytes <= MAX_SMALL_PAYLOAD
     }
 
     /// Returns how long this assignment may wait for its handler in a slot of its own.
@@ -69,44 +68,47 @@ impl JobHead {
     }
 }
 
-/// The large offers that one worker is not known to have started.
+/// Returns how many bytes of a payload count as a download.
+pub(crate) fn download_bytes(payload: &[u8]) -> usize {
+    payload.len().saturating_sub(PAYLOAD_ALLOWANCE)
+}
+
+/// The payloads of the jobs that one worker is not known to have started.
 ///
-/// A worker on a slow link would otherwise receive more than it can download before the offers are
-/// withdrawn, and keep them from faster workers.
+/// Their limit bounds the memory of the jobs that a worker prefetches. It also keeps a worker on a
+/// slow link from holding jobs that faster workers could run.
 #[derive(Debug, Default)]
 pub(crate) struct Downloads {
-    /// The size of each payload, in bytes.
+    /// The [`download_bytes`] of each job that has any.
     sizes: FxHashMap<JobId, usize>,
+    /// The sum of `sizes`.
+    bytes: usize,
 }
 
 impl Downloads {
-    /// Records an offer with a payload of `bytes`. Does nothing if the payload is small.
-    pub(crate) fn insert(&mut self, job: &JobId, bytes: usize) {
-        if bytes > MAX_SMALL_PAYLOAD {
-            self.sizes.insert(job.clone(), bytes);
+    pub(crate) fn insert(&mut self, job: &JobId, payload: &[u8]) {
+        if let bytes @ 1.. = download_bytes(payload) {
+            self.bytes -= self.sizes.insert(job.clone(), bytes).unwrap_or(0);
+            self.bytes += bytes;
         }
     }
 
     pub(crate) fn remove(&mut self, job: &JobId) {
-        self.sizes.remove(job);
+        self.bytes -= self.sizes.remove(job).unwrap_or(0);
     }
 
     pub(crate) fn contains(&self, job: &JobId) -> bool {
         self.sizes.contains_key(job)
     }
 
-    /// Returns `true` if the worker may be offered a payload of `bytes`.
-    pub(crate) fn admits(&self, bytes: usize) -> bool {
-        bytes <= MAX_SMALL_PAYLOAD || self.bytes() < MAX_DOWNLOAD_BYTES
+    /// Returns `true` if the worker may be assigned a job with this payload.
+    pub(crate) fn admits(&self, payload: &[u8]) -> bool {
+        self.bytes < MAX_DOWNLOAD_BYTES || download_bytes(payload) == 0
     }
 
-    /// Returns the time that the worker may need for these offers before it sees a later one.
+    /// Returns the time that the worker may need for these jobs before it sees a later one.
     pub(crate) fn transfer_time(&self) -> Duration {
-        Duration::from_secs((self.bytes() / MIN_DOWNLOAD_RATE) as u64)
-    }
-
-    fn bytes(&self) -> usize {
-        self.sizes.values().sum()
+        Duration::from_secs((self.bytes / MIN_DOWNLOAD_RATE) as u64)
     }
 }
 
@@ -141,7 +143,7 @@ mod tests {
     }
 
     fn may_be_ordinary(record: &Value) -> bool {
-        serde_json::from_str::<JobHead>(&record.to_string()).unwrap().may_be_ordinary(0)
+        serde_json::from_str::<JobHead>(&record.to_string()).unwrap().may_be_ordinary()
     }
 
     #[test]

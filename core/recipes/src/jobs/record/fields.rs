@@ -74,6 +74,7 @@ stored_keys!(Scheduling {
     "apart" => keep_apart_ms,
     "offer" => offer,
     "ordinary" => ordinary,
+    "awaited" => awaited,
     "ended" => ended,
     "alone" => needs_own_process,
     "cancelled_run" => cancelled_run,

@@ -23,8 +23,8 @@ const JOB: &str = r#"{
     "own":["max_attempts"],"detached":true,
 
     "turn":11,"not_before":12,"delay":13,"waited":14,"progress":true,"from":"w1",
-    "assigned_attempt":15,"unstarted":true,"apart":16,"offer":true,"ordinary":true,"ended":true,
-    "alone":true,"cancelled_run":{"task":"t-02","at":17},"follows":"t-03",
+    "assigned_attempt":15,"unstarted":true,"apart":16,"offer":true,"ordinary":true,"awaited":true,
+    "ended":true,"alone":true,"cancelled_run":{"task":"t-02","at":17},"follows":"t-03",
 
     "submitted":18,"due":19,"started":20,
     "last":{"cause":"failed","reason":"no route","trace":"line 1"},
@@ -81,6 +81,7 @@ fn scheduling() -> Scheduling {
         keep_apart_ms: 16,
         offer: true,
         ordinary: true,
+        awaited: true,
         ended: true,
         needs_own_process: true,
         cancelled_run: Some(CancelledRun { job: id("t-02"), at_ms: 17 }),
@@ -142,6 +143,7 @@ fn each_flag_of_a_job_keeps_its_key() {
         ("unstarted", |head| head.scheduling.unstarted = true),
         ("offer", |head| head.scheduling.offer = true),
         ("ordinary", |head| head.scheduling.ordinary = true),
+        ("awaited", |head| head.scheduling.awaited = true),
         ("ended", |head| head.scheduling.ended = true),
         ("alone", |head| head.scheduling.needs_own_process = true),
         ("detached", |head| head.options.detached = true),

@@ -14,6 +14,7 @@ use crate::jobs::settle::interruption::WORKER_STOPS;
 use crate::jobs::settle::settlement::{AttemptFailure, Failure, Misfit, Settlement};
 use crate::jobs::worker::assignment::JobRef;
 use crate::jobs::worker::host::HostHandle;
+use crate::jobs::worker::settler::Urgency;
 use crate::jobs::worker::start::id_as_text;
 
 /// The way in which a handler ended.
@@ -163,7 +164,7 @@ impl HostHandle {
     /// Returns the same errors as [`crate::Worker::report`].
     pub async fn finish(&self, held: &impl JobRef, outcome: HandlerOutcome) -> Result<(), Error> {
         match outcome {
-            HandlerOutcome::Done(result) => self.report(held, result).await,
+            HandlerOutcome::Done(result) => self.report(held, result, Urgency::Urgent).await,
             HandlerOutcome::Declined { reason, fallback } => {
                 self.decline(held, reason, fallback).await.map(drop)
             }
@@ -175,6 +176,22 @@ impl HostHandle {
                 self.settle_stopped(held, WORKER_STOPS).await
             }
             outcome => self.settle(held, outcome.into_settlement()).await,
+        }
+    }
+
+    /// Ends an attempt like [`HostHandle::finish`], for a host that starts further jobs meanwhile.
+    /// A result may then wait briefly for others to share its commit.
+    ///
+    /// # Errors
+    /// Returns the same errors as [`crate::Worker::report`].
+    pub async fn finish_patiently(
+        &self,
+        held: &impl JobRef,
+        outcome: HandlerOutcome,
+    ) -> Result<(), Error> {
+        match outcome {
+            HandlerOutcome::Done(result) => self.report(held, result, Urgency::Patient).await,
+            outcome => self.finish(held, outcome).await,
         }
     }
 }

@@ -6,6 +6,9 @@
 //!
 //! The settlements that are waiting at the same moment share one multi. A settlement only gets a
 //! future of its own if it needs more than that multi, or if that multi fails.
+//!
+//! While the worker has enough prefetched jobs, results that nothing waits for are held back for a
+//! [`CommitInterval`], so that more of them share a multi.
 
 use std::sync::{Arc, Mutex, MutexGuard};
 
@@ -15,13 +18,16 @@ use pinfold_client::{Client, Error};
 use pinfold_system::internal::lock;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::coop::unconstrained;
+use tokio::time::{Instant, timeout_at};
 
 use crate::base::bulk::Batches;
 use crate::base::session::{ErrorClass, classify, wait_for_stop};
 use crate::jobs::manage::cancellation::workflow::cancel_late_output;
 use crate::jobs::settle::job_log;
 use crate::jobs::settle::settlement::{Failure, HeldJob, Settlement};
+use crate::jobs::worker::commit_interval::{CommitInterval, FULL_COMMIT};
 use crate::jobs::worker::held_jobs::HeldJobs;
+use crate::jobs::worker::table::JobTable;
 
 /// The action that a worker takes if the server permanently rejects a settlement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +36,15 @@ pub(super) enum OnRejection {
     Keep,
     /// The attempt fails with the rejection as its reason.
     Fail,
+}
+
+/// Whether the caller of a settlement can bear a delay.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Urgency {
+    /// The caller may start no further job until the settlement is done.
+    Urgent,
+    /// The caller starts further jobs meanwhile.
+    Patient,
 }
 
 /// The sender of a settlement's outcome.
@@ -43,7 +58,20 @@ pub(super) struct SettlementRequest {
     pub(super) client: Client,
     pub(super) settlement: Settlement,
     pub(super) on_rejection: OnRejection,
+    pub(super) urgency: Urgency,
     pub(super) reply: Option<Reply>,
+}
+
+impl SettlementRequest {
+    /// Returns `true` if neither the caller nor another job waits for this settlement. A job with a
+    /// limit or with a single attempt is never ordinary.
+    fn may_wait(&self) -> bool {
+        let head = &self.held_job.head;
+        self.urgency == Urgency::Patient
+            && matches!(self.settlement, Settlement::Done(_))
+            && head.is_ordinary()
+            && !head.scheduling.awaited
+    }
 }
 
 /// The settlements that the settler has not taken yet.
@@ -53,6 +81,13 @@ struct Outbox(Mutex<Vec<SettlementRequest>>);
 impl Outbox {
     fn lock(&self) -> MutexGuard<'_, Vec<SettlementRequest>> {
         lock(&self.0)
+    }
+
+    /// Returns `true` if there are some settlements, which may all wait for further ones.
+    fn may_wait(&self) -> bool {
+        let requests = self.lock();
+        (1..FULL_COMMIT).contains(&requests.len())
+            && requests.iter().all(SettlementRequest::may_wait)
     }
 }
 
@@ -84,6 +119,7 @@ impl Settlements {
             client,
             settlement: Settlement::Returned,
             on_rejection: OnRejection::Keep,
+            urgency: Urgency::Urgent,
             reply: None,
         }));
         self.flush();
@@ -111,30 +147,57 @@ impl Settler {
     async fn run(self, outbox: Arc<Outbox>, mut woken: mpsc::Receiver<()>) {
         let mut batches = Batches::new();
         let mut singles = FuturesUnordered::new();
+        let mut interval = CommitInterval::default();
+        // The end of the interval, while the settlements in the outbox are held back.
+        let mut held_until = None;
         loop {
             tokio::select! {
                 biased;
-                Some(()) = woken.recv() => {
-                    let requests = std::mem::take(&mut *outbox.lock());
-                    for request in requests {
-                        if let Some(request) = add_to_batch(&mut batches, request) {
-                            singles.push(self.settle_alone(request, None));
+                Some(()) = woken.recv() => {}
+                Some(()) = self.wait_for_commit(held_until) => {}
+                Some((requests, outcome)) = batches.next() => {
+                    interval.on_reply(Instant::now());
+                    match outcome {
+                        Ok(()) => self.finish_batch(requests),
+                        Err(error) => {
+                            // A rejection does not say which settlements would succeed alone.
+                            let doubt = (classify(&error) != ErrorClass::Rejected).then_some(error);
+                            let again = |request| self.settle_alone(request, doubt.clone());
+                            singles.extend(requests.into_iter().map(again));
                         }
                     }
+                    continue;
                 }
-                Some((requests, outcome)) = batches.next() => match outcome {
-                    Ok(()) => self.finish_batch(requests),
-                    Err(error) => {
-                        // A rejection does not say which of the settlements would succeed alone.
-                        let doubt = (classify(&error) != ErrorClass::Rejected).then_some(error);
-                        let again = |request| self.settle_alone(request, doubt.clone());
-                        singles.extend(requests.into_iter().map(again));
-                    }
-                },
-                Some(()) = singles.next() => {}
+                Some(()) = singles.next() => continue,
                 else => return,
             }
+
+            let now = Instant::now();
+            let may_wait = || outbox.may_wait() && self.held_jobs.read(JobTable::is_well_supplied);
+            held_until = interval.end(now).filter(|_| may_wait());
+            if held_until.is_some() {
+                continue;
+            }
+            let requests = std::mem::take(&mut *outbox.lock());
+            if !requests.is_empty() {
+                interval.on_commit(now, batches.is_empty());
+            }
+            for request in requests {
+                if let Some(request) = add_to_batch(&mut batches, request) {
+                    singles.push(self.settle_alone(request, None));
+                }
+            }
         }
+    }
+
+    /// Waits until the settlements that are held back must be committed. Returns `None` if there
+    /// are none. A stop also ends the worker's supply of jobs.
+    async fn wait_for_commit(&self, held_until: Option<Instant>) -> Option<()> {
+        let end = held_until?;
+        let is_running_low = |table: &JobTable| !table.is_well_supplied();
+        // Both outcomes end the wait.
+        drop(timeout_at(end, self.held_jobs.wait_until(is_running_low)).await);
+        Some(())
     }
 
     fn finish_batch(&self, requests: Vec<SettlementRequest>) {
@@ -162,7 +225,8 @@ impl Settler {
 
     /// Settles one job. `doubt` is the error of a batch that may already have done so.
     async fn settle_alone(&self, request: SettlementRequest, doubt: Option<Error>) {
-        let SettlementRequest { mut held_job, client, settlement, on_rejection, reply } = request;
+        let SettlementRequest { mut held_job, client, settlement, on_rejection, reply, .. } =
+            request;
         if matches!(settlement, Settlement::Forwarded(_)) {
             Arc::make_mut(&mut held_job).on_late_output = Some(cancel_late_output);
         }

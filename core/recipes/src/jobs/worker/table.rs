@@ -139,7 +139,7 @@ pub(crate) struct JobTable {
     queue_room: u32,
     /// The jobs whose inputs the worker loop must begin to read.
     unread: Vec<Arc<HeldJob>>,
-    /// Whether the start record is due because a handler has run for `RECORD_DELAY` without it.
+    /// Whether the start record is due for handlers that have been called without it.
     is_record_due: bool,
     /// Whether [`JobTable::check_handlers`] must be called.
     is_watched: bool,
@@ -258,6 +258,13 @@ impl JobTable {
     /// Returns the number of offers that the worker wants in addition to its capacity.
     pub(crate) fn prefetch_depth(&self) -> u32 {
         self.prefetch.depth()
+    }
+
+    /// Returns `true` if a quarter of the jobs that the worker prefetches are waiting.
+    pub(crate) fn is_well_supplied(&self) -> bool {
+        let depth = self.prefetch.depth() as usize;
+        let waiting = self.waiting.len() + self.slots.queued() as usize;
+        depth > 0 && 4 * waiting >= depth
     }
 
     /// Returns the limit keys of the left work, and of each handler that is still running long

@@ -27,7 +27,7 @@ use crate::jobs::worker::outcome::HandlerOutcome;
 use crate::jobs::worker::prefetch::Prefetch;
 use crate::jobs::worker::provisions::Provisions;
 use crate::jobs::worker::returning::wait_for_return_limit;
-use crate::jobs::worker::settler::Settler;
+use crate::jobs::worker::settler::{Settler, Urgency};
 use crate::jobs::worker::table::JobTable;
 use crate::jobs::worker::worker_loop::{Demand, Intake, WorkerLoop, register};
 
@@ -239,7 +239,7 @@ impl Worker {
         outcome: Result<Bytes, Failure>,
     ) -> Result<(), Error> {
         match outcome {
-            Ok(result) => self.host.report(&held, result).await,
+            Ok(result) => self.host.report(&held, result, Urgency::Urgent).await,
             Err(failure) => self.fail(&held, failure).await,
         }
     }

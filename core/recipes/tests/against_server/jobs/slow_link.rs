@@ -154,7 +154,7 @@ async fn large_outcomes_are_written_one_after_another() {
 }
 
 #[tokio::test]
-async fn large_offers_wait_until_earlier_ones_have_started() {
+async fn large_jobs_wait_until_earlier_ones_have_started() {
     let fixture = Fixture::start();
     let root = fixture.root("offers");
     let client = fixture.client().await;
@@ -171,7 +171,7 @@ async fn large_offers_wait_until_earlier_ones_have_started() {
             offered.push(job);
         }
     }
-    assert_eq!(offered, [&jobs[..4], &[small]].concat(), "four tasks exceed 1 MiB");
+    assert_eq!(offered, [&jobs[..4], &[small]].concat(), "four jobs exceed 1 MiB");
     for _ in 0..9 {
         next_assignment(&worker).await;
     }

@@ -267,19 +267,18 @@ impl Scheduler {
 
         // An ordinary assignment runs at once, and an offer only after its start is recorded.
         let task_limit = self.tasks.limit(lane.needs.task());
-        let is_ordinary = task_limit.is_none() && ready.head.may_be_ordinary(ready.payload.len());
+        let is_ordinary = task_limit.is_none() && ready.head.may_be_ordinary();
         ready.head.options.exclusive |= task_limit.is_some_and(|limit| limit.max_running > 0);
         ready.head.scheduling.ordinary = is_ordinary;
         ready.head.scheduling.offer = !is_ordinary;
+        ready.head.scheduling.awaited = is_ordinary && self.graph.has_dependents(&ready.job);
 
         // The job counts against its worker and its limits before the multi is sent, so that the
         // next candidate cannot take the same room. `on_assign_reply` undoes this on a rejection.
         let number = ready.head.scheduling.next_assignment();
         let generation = ready.generation;
         let terms = AssignmentTerms { number, generation, ..AssignmentTerms::from(&*ready.head) };
-        if terms.is_offer {
-            state.downloads.insert(&ready.job, ready.payload.len());
-        }
+        state.downloads.insert(&ready.job, &ready.payload);
         state.occupy(&ready.job, &terms, self.now);
         state.pending.insert(ready.job.clone(), terms);
         let limits = ready.limit.iter().chain(task_limit);

@@ -128,7 +128,7 @@ impl Scheduler {
             .collect()
     }
 
-    /// Plans for workers that download every large offer at once.
+    /// Plans for workers that start every large job at once.
     fn plan_with_fast_downloads(&mut self) -> Vec<Action> {
         let mut out = Vec::new();
         loop {

@@ -38,6 +38,7 @@ impl HeldJob {
             head.scheduling.has_progress = progress;
             head.scheduling.offer = false;
             head.scheduling.ordinary = stays_ordinary;
+            head.scheduling.awaited = false;
             head
         };
 

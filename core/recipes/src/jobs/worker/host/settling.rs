@@ -12,7 +12,7 @@ use crate::jobs::settle::interruption::interruption_settlement;
 use crate::jobs::settle::reclaim::vanished_failure;
 use crate::jobs::settle::settlement::{Failure, Settlement};
 use crate::jobs::worker::assignment::JobRef;
-use crate::jobs::worker::settler::{OnRejection, Reply, SettlementRequest, failure_for};
+use crate::jobs::worker::settler::{OnRejection, Reply, SettlementRequest, Urgency, failure_for};
 use crate::jobs::worker::table::JobTable;
 
 impl HostHandle {
@@ -31,9 +31,12 @@ impl HostHandle {
         &self,
         held: &impl JobRef,
         result: Bytes,
+        urgency: Urgency,
     ) -> Result<(), Error> {
         match self.check_result(held, &result) {
-            Ok(()) => self.settle_or(held, Settlement::Done(result), OnRejection::Fail).await,
+            Ok(()) => {
+                self.settle_or(held, Settlement::Done(result), OnRejection::Fail, urgency).await
+            }
             Err(rejection) => {
                 drop(self.settle(held, failure_for(&rejection)).await);
                 Err(rejection)
@@ -48,7 +51,7 @@ impl HostHandle {
             Ok(()) => (Settlement::Done(result), OnRejection::Fail),
             Err(rejection) => (failure_for(&rejection), OnRejection::Keep),
         };
-        self.begin_settlement(held, settlement, on_rejection, None);
+        self.begin_settlement(held, settlement, on_rejection, Urgency::Patient, None);
     }
 
     pub(in crate::jobs::worker) async fn fail(
@@ -94,7 +97,13 @@ impl HostHandle {
     pub(crate) fn fail_running_jobs(&self) {
         for job in self.held_jobs.read(JobTable::running_jobs) {
             let failure = vanished_failure(&self.id, DEFAULT_MAX_ATTEMPTS);
-            self.begin_settlement(&job, Settlement::Failed(failure), OnRejection::Keep, None);
+            self.begin_settlement(
+                &job,
+                Settlement::Failed(failure),
+                OnRejection::Keep,
+                Urgency::Urgent,
+                None,
+            );
         }
     }
 
@@ -109,7 +118,7 @@ impl HostHandle {
         held: &impl JobRef,
         settlement: Settlement,
     ) -> Result<(), Error> {
-        self.settle_or(held, settlement, OnRejection::Keep).await
+        self.settle_or(held, settlement, OnRejection::Keep, Urgency::Urgent).await
     }
 
     async fn settle_or(
@@ -117,10 +126,11 @@ impl HostHandle {
         held: &impl JobRef,
         settlement: Settlement,
         on_rejection: OnRejection,
+        urgency: Urgency,
     ) -> Result<(), Error> {
         let job = held.job();
         let (reply, outcome) = oneshot::channel();
-        if !self.begin_settlement(held, settlement, on_rejection, Some(reply)) {
+        if !self.begin_settlement(held, settlement, on_rejection, urgency, Some(reply)) {
             return Err(self.not_held_error(job));
         }
         let interrupted = |_| Err(claim_lost(job.as_str(), "the runtime is shutting down"));
@@ -133,6 +143,7 @@ impl HostHandle {
         held: &impl JobRef,
         settlement: Settlement,
         on_rejection: OnRejection,
+        urgency: Urgency,
         reply: Option<Reply>,
     ) -> bool {
         let job = held.job();
@@ -160,7 +171,8 @@ impl HostHandle {
 
             table.record_outcome(job, &settlement);
             self.held_jobs.announce_failure(&held_job, &settlement);
-            let request = SettlementRequest { held_job, client, settlement, on_rejection, reply };
+            let request =
+                SettlementRequest { held_job, client, settlement, on_rejection, urgency, reply };
             self.settlements.push(request);
             true
         })

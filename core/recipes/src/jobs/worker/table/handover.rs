@@ -129,7 +129,9 @@ impl JobTable {
             return None;
         }
         self.slots.start(key);
-        Some(&self.advance_at(job, Stage::Running, now)?.held_job)
+        self.advance_at(job, Stage::Running, now);
+        self.report_downloads(job);
+        Some(&self.entries.get(job)?.held_job)
     }
 
     /// Flags every job whose handler has not been called for return to the queue, and gives no
@@ -186,6 +188,7 @@ impl JobTable {
             entry.is_queued = false;
             entry.since = Instant::now();
             self.slots.set_queued((*token, job.clone()), false);
+            self.report_downloads(job);
         }
     }
 }

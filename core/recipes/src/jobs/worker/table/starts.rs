@@ -1,5 +1,6 @@
 //! Starts jobs, and decides when the start record is written: before the handler of an offer runs,
-//! and once the handler of an ordinary assignment has run for [`RECORD_DELAY`].
+//! and once the handler of an ordinary assignment has run for [`RECORD_DELAY`] or holds up the
+//! assignment of further large jobs.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use tokio::time::Instant;
 
 use super::{Entry, InputState, JobTable, Stage};
 use crate::base::guard::is_alive_at;
-use crate::jobs::model::offers::RECORD_DELAY;
+use crate::jobs::model::offers::{MAX_DOWNLOAD_BYTES, RECORD_DELAY, download_bytes};
 use crate::jobs::record::JobId;
 use crate::jobs::settle::settlement::HeldJob;
 use crate::jobs::worker::assignment::Assignment;
@@ -55,7 +56,9 @@ impl JobTable {
             }
         }
         let (_, job) = self.ready.first()?.clone();
-        Some(self.advance(&job, Stage::Running)?.assignment())
+        let assignment = self.advance(&job, Stage::Running)?.assignment();
+        self.report_downloads(&job);
+        Some(assignment)
     }
 
     /// Starts a job that has been offered to the application. `started` is notified when the
@@ -71,6 +74,7 @@ impl JobTable {
         if entry.is_some_and(|entry| matches!(entry.stage, Stage::Offered)) {
             self.start(job, started);
             self.slots.start(key);
+            self.report_downloads(job);
         } else {
             self.slots.free_offer(&key);
         }
@@ -142,11 +146,32 @@ impl JobTable {
         self.is_watched = oldest.is_some();
 
         let due_at = oldest? + RECORD_DELAY;
-        if due_at <= now && !std::mem::replace(&mut self.is_record_due, true) {
+        if due_at <= now {
+            self.request_record(now);
+        }
+        Some(due_at.max(now + RECORD_DELAY / 2))
+    }
+
+    /// Asks for the start record at once if the handler of `job` has just been called, and the
+    /// running jobs take half of the room for downloads. The master only frees that room when it
+    /// learns of their starts.
+    pub(super) fn report_downloads(&mut self, job: &JobId) {
+        let bytes = |entry: &Entry| download_bytes(&entry.held_job.payload);
+        if self.entries.get(job).is_none_or(|entry| bytes(entry) == 0) {
+            return;
+        }
+        let running =
+            self.entries.values().filter(|entry| entry.is_unrecorded() && !entry.settling);
+        if 2 * running.map(bytes).sum::<usize>() >= MAX_DOWNLOAD_BYTES {
+            self.request_record(Instant::now());
+        }
+    }
+
+    fn request_record(&mut self, now: Instant) {
+        if !std::mem::replace(&mut self.is_record_due, true) {
             self.has_new_work = true;
             self.replies.on_sent(now);
         }
-        Some(due_at.max(now + RECORD_DELAY / 2))
     }
 
     /// Returns `true` if the start record must be written.
