@@ -19,6 +19,7 @@ use futures::stream::{self, StreamExt};
 use pinfold_client::ErrorCode::{BadVersion, NoNode, NodeExists, QuotaExceeded};
 use pinfold_client::ErrorKind::Protocol;
 use pinfold_client::{Client, Error, MultiOp, Outcome};
+use rustc_hash::FxHashMap;
 
 use self::causes::{Causes, Fate, Origin};
 use self::dependents::{DependentRange, list_ranges};
@@ -30,7 +31,7 @@ use crate::base::retry::{Backoff, retry_on_disconnect};
 use crate::base::session::{ErrorClass, after_partial_write, classify};
 use crate::jobs::layout::{Creator, Layout};
 use crate::jobs::read::clock::{ensure_server_time, now};
-use crate::jobs::read::dead_letter::{DeadJob, read_dead};
+use crate::jobs::read::dead_letter::{DeadJob, read_dead_estimated};
 use crate::jobs::read::overlap::LatestJobs;
 use crate::jobs::record::compact::CompactId;
 use crate::jobs::record::{Cause, JobHead, JobId, Scheduling};
@@ -135,6 +136,8 @@ struct Retry<'a> {
     /// The revived jobs that had failed dependents.
     inputs: BTreeSet<CompactId>,
     refusals: BTreeMap<CompactId, String>,
+    /// The sizes of the named jobs' dead letters, which saves a request before each read.
+    letter_bytes: FxHashMap<JobId, usize>,
     is_reply_lost: bool,
     /// Whether the queue is full, so that each dead letter must make room for its job.
     deletes_first: bool,
@@ -149,6 +152,7 @@ impl<'a> Retry<'a> {
             handled: BTreeSet::new(),
             inputs: BTreeSet::new(),
             refusals: BTreeMap::new(),
+            letter_bytes: FxHashMap::default(),
             is_reply_lost: false,
             deletes_first: false,
         }
@@ -224,6 +228,10 @@ impl<'a> Retry<'a> {
         let paths = || jobs.iter().map(|job| layout.dead_letter(job)).collect();
         let read = || read_each(client, paths(), Client::exists);
         let letters = retry_on_disconnect(client, read).await?;
+        let sizes = jobs.iter().zip(&letters).filter_map(|(job, letter)| {
+            Some((job.clone(), bulk::reply_bytes(letter.as_ref()?.as_ref()?)))
+        });
+        self.letter_bytes.extend(sizes);
 
         let latest = &LatestJobs::new(client, layout);
         let retries = jobs.iter().zip(letters).filter(|(_, letter)| matches!(letter, Some(None)));
@@ -270,11 +278,16 @@ impl<'a> Retry<'a> {
         }
     }
 
+    async fn read_letter(&self, job: JobId) -> Result<Option<DeadJob>, Error> {
+        let bytes = self.letter_bytes.get(&job).copied();
+        read_dead_estimated(self.client, self.layout, job, bytes).await
+    }
+
     async fn fate(&self, job: CompactId) -> Result<Fate, Error> {
         let client = self.client;
         let layout = self.layout;
         let id = job.expand();
-        Ok(match read_dead(client, layout, id.clone()).await? {
+        Ok(match self.read_letter(id.clone()).await? {
             Some(mut letter) => {
                 if is_planted(client, Failpoint::ReviveCancelled) && letter.is_cancelled() {
                     letter.head.cause = Cause::Deadline;
@@ -443,7 +456,7 @@ impl<'a> Retry<'a> {
         candidates.retain(|candidate| !batch.members.contains_key(&candidate.job));
         let mut reads = Vec::with_capacity(count);
         for RetryCandidate { job, .. } in &candidates {
-            reads.push(read_dead(self.client, self.layout, job.expand()));
+            reads.push(self.read_letter(job.expand()));
         }
 
         let mut found = VecDeque::new();

@@ -230,8 +230,19 @@ pub(crate) async fn read_dead(
     layout: &Layout,
     job: JobId,
 ) -> Result<Option<DeadJob>, Error> {
+    read_dead_estimated(client, layout, job, None).await
+}
+
+/// Reads a dead letter like [`read_dead`], for a caller that may know its approximate size.
+pub(crate) async fn read_dead_estimated(
+    client: &Client,
+    layout: &Layout,
+    job: JobId,
+    bytes: Option<usize>,
+) -> Result<Option<DeadJob>, Error> {
     let path = layout.dead_letter(&job);
-    let found = none_if_missing(retry_on_disconnect(client, || bulk::get(client, &path)).await)?;
+    let read = || bulk::get_estimated(client, &path, bytes);
+    let found = none_if_missing(retry_on_disconnect(client, read).await)?;
     Ok(found.map(|(data, stat)| DeadJob::decode(job, data, stat)))
 }
 
