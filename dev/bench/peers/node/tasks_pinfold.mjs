@@ -8,6 +8,7 @@ import { setTimeout } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { address, concurrency, measure } from "./backlog.mjs";
 import { createApp, toArgument } from "./upper_app.mjs";
+import { hasOptions } from "./values.mjs";
 
 const POLL_MS = 10;
 
@@ -35,6 +36,9 @@ function startSupervisor(root) {
   return { signal: (name) => supervisor.kill(name), stop };
 }
 
+/** @type {(payload: unknown) => unknown[]} A text is also a key, which must stay unused. */
+const toWarmUpCall = (payload) => [toArgument(hasOptions ? `w${payload}` : payload)];
+
 /** @type {(name: string) => import("./backlog.mjs").MeasuredQueue} */
 function openQueue(name) {
   const { app, upper } = createApp(`/${name}`);
@@ -46,7 +50,7 @@ function openQueue(name) {
     async warmUp(payloads) {
       if (!process.env.PINFOLD_PROGRAM) return;
       worker = startSupervisor(app.root);
-      earlierResults = (await upper.submitMany(payloads.map((text) => [`w${text}`]))).length;
+      earlierResults = (await upper.submitMany(payloads.map(toWarmUpCall))).length;
       while ((await stored()) < earlierResults) await setTimeout(POLL_MS);
       worker.signal("SIGSTOP");
     },

@@ -26,6 +26,10 @@ class Order(BaseModel):
     lines: list[Line]
 
 
+class LooseOrder(Order):
+    details: dict[str, Any]
+
+
 class CheckedLine(BaseModel):
     sku: str = Field(min_length=1, max_length=20)
     quantity: int = Field(gt=0)
@@ -84,6 +88,10 @@ def orders(count: int, size: int) -> list[Order]:
     return [Order(id=it, placed=placed, customer="c-1042", lines=lines) for it in ids]
 
 
+def loose_orders(count: int, size: int) -> list[LooseOrder]:
+    return [LooseOrder(**dict(it), details={"basket": it.id}) for it in orders(count, size)]
+
+
 def checked_orders(count: int, size: int) -> list[CheckedOrder]:
     lines, payment = [CheckedLine(**it) for it in line_fields(size)], Card(token="t-77")
     return [CheckedOrder(id=UUID(int=it), payment=payment, lines=lines) for it in range(count)]
@@ -109,6 +117,10 @@ def upper(payload: str) -> str:
 
 def total_of_order(order: Order) -> str:
     return f"{order.id} {order.lines[-1].price * len(order.lines)}"
+
+
+def total_of_loose_order(order: LooseOrder) -> str:
+    return f"{order.details['basket']} {order.lines[-1].price * len(order.lines)}"
 
 
 def total_of_checked_order(order: CheckedOrder) -> str:
@@ -152,6 +164,12 @@ class Case(NamedTuple):
 CASES = {
     "text": Case(texts, upper, str, str),
     "order": Case(orders, total_of_order, Order.model_dump_json, Order.model_validate_json),
+    "loose order": Case(
+        loose_orders,
+        total_of_loose_order,
+        LooseOrder.model_dump_json,
+        LooseOrder.model_validate_json,
+    ),
     "checked order": Case(
         checked_orders,
         total_of_checked_order,

@@ -280,6 +280,14 @@ pub(super) const ROWS: &[Row] = &[
         ..Row::PYTHON_VALUES
     },
     Row {
+        name: "order-loose",
+        description: "Python, a Pydantic order of 200 lines with a UUID in a `dict[str, Any]`",
+        case: "loose order",
+        bytes: 200,
+        nodes: 1_000,
+        ..Row::PYTHON_VALUES
+    },
+    Row {
         name: "dataclass",
         description: "Python, an order of 200 lines as dataclasses",
         case: "dataclass",
@@ -308,6 +316,13 @@ pub(super) const ROWS: &[Row] = &[
         description: "Node, an order of 20 lines as plain objects",
         bytes: 20,
         nodes: 15_000,
+        ..Row::OBJECTS
+    },
+    Row {
+        name: "objects-200",
+        description: "Node, an order of 200 lines as plain objects",
+        bytes: 200,
+        nodes: 4_000,
         ..Row::OBJECTS
     },
     Row {
