@@ -3,25 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from test_misuse import run
-
-SCRIPT = """
-    from gevent import monkey
-    monkey.patch_all()
-    import faulthandler, os, signal, sys, time
-    import gevent
-    import pinfold
-    faulthandler.dump_traceback_later(50, exit=True)
-    client = pinfold.Client(sys.argv[1]).connect()
-    ticks = []
-
-    def tick():
-        while True:
-            ticks.append(time.monotonic())
-            gevent.sleep(0.01)
-
-    gevent.spawn(tick)
-"""
+from scripts import GEVENT_SCRIPT, run
 
 
 def test_watches_pipelines_and_calls_in_callbacks_work(hosts: str) -> None:
@@ -43,7 +25,7 @@ def test_watches_pipelines_and_calls_in_callbacks_work(hosts: str) -> None:
         print("done")
     client.close()
     """
-    done = run(SCRIPT + script, hosts)
+    done = run(GEVENT_SCRIPT + script, hosts)
     assert done.stdout.strip() == "done", done.stderr
 
 
@@ -81,7 +63,7 @@ def test_waiting_for_a_lock_does_not_block_other_greenlets(hosts: str) -> None:
     print(*[greenlet.value for greenlet in waiting], result)
     client.close()
     """
-    done = run(SCRIPT + script, hosts)
+    done = run(GEVENT_SCRIPT + script, hosts)
     assert done.stdout.strip() == "second late impatient b'3'", done.stderr
 
 
@@ -94,7 +76,7 @@ def test_failing_to_connect_does_not_block_other_greenlets(hosts: str) -> None:
         print(len(ticks) > 1)
     client.close()
     """
-    done = run(SCRIPT + script, hosts)
+    done = run(GEVENT_SCRIPT + script, hosts)
     assert done.stdout.strip() == "True", done.stderr
 
 
@@ -109,7 +91,7 @@ def test_a_thread_of_the_pool_can_share_the_client(hosts: str) -> None:
     print(*gevent.get_hub().threadpool.spawn(work).get(timeout=20))
     client.close()
     """
-    done = run(SCRIPT + script, hosts)
+    done = run(GEVENT_SCRIPT + script, hosts)
     assert done.stdout.strip() == "/a False", done.stderr
 
 
@@ -128,7 +110,7 @@ def test_a_loss_overtakes_waiting_callbacks(hosts: str) -> None:
     print(lost.get(timeout=40) < 200)
     client.close()
     """
-    done = run(SCRIPT + script, hosts)
+    done = run(GEVENT_SCRIPT + script, hosts)
     assert done.stdout.strip() == "True", done.stderr
 
 

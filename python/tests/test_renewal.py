@@ -13,30 +13,16 @@ import threading
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any, ClassVar
+from typing import Any
 
 import pytest
 from conftest import Flavour, settle
-from test_misuse import run
+from replaceable_server import ReplaceableServer
+from scripts import run
 
 import pinfold
 import pinfold.asyncio
 from pinfold import RecipeEventKind, SessionState
-
-
-class ReplaceableServer:
-    """An embedded server that can be replaced in order to expire its clients' sessions."""
-
-    options: ClassVar = {"session_timeout_ms": 500}
-
-    def __init__(self) -> None:
-        self.running = pinfold.Server(tick_time_ms=250).start()
-        self.address = self.running.address
-
-    def replace(self) -> None:
-        """Replaces the server with an empty one at the same address, which expires all sessions."""
-        self.running.stop()
-        self.running = pinfold.Server(tick_time_ms=250, listen=self.address).start()
 
 
 async def read_until(stream: Any, wanted: Any) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from conftest import Flavour, refused, settle
-from test_misuse import run
+from scripts import run
 
 import pinfold
 import pinfold.asyncio

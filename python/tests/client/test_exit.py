@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from test_misuse import run
+from scripts import run
 
 import pinfold
 

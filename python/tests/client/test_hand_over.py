@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 from conftest import Flavour, settle
-from eventually import eventually
-from test_misuse import run as run_script
+from polling import eventually
+from scripts import run as run_script
 
 import pinfold
 import pinfold.asyncio

@@ -13,7 +13,7 @@ from contextlib import aclosing, closing, suppress
 from typing import Any
 
 import pytest
-from test_misuse import run
+from scripts import run
 
 import pinfold
 import pinfold.asyncio

@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 from conftest import Flavour, settle
-from eventually import eventually
-from test_gevent import SCRIPT as GEVENT_SCRIPT
-from test_misuse import run as run_script
+from polling import eventually
+from scripts import GEVENT_SCRIPT
+from scripts import run as run_script
 
 import pinfold
 import pinfold.asyncio

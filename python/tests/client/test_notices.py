@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 from conftest import Flavour, settle
-from test_renewal import ReplaceableServer
+from replaceable_server import ReplaceableServer
 
 import pinfold
 import pinfold.asyncio

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from conftest import Flavour, refused, settle
-from eventually import eventually
+from polling import eventually
 
 import pinfold
 import pinfold.asyncio

@@ -9,29 +9,17 @@ import sys
 import threading
 import time
 import traceback
-from collections.abc import Callable
 from typing import Any
 
 import pytest
+from background_runs import start_run
 from conftest import Flavour, settle
+from polling import eventually
 
 import pinfold
 from pinfold import MultiOp
 
 ITEMS = [str(number) for number in range(6)]
-
-
-async def until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + 60
-    while not condition():
-        assert time.monotonic() < deadline, "the condition did not come true"
-        await asyncio.sleep(0.01)
-
-
-def start_run(flavour: Flavour, member: Any, work: Any, **options: Any) -> asyncio.Future[None]:
-    if flavour.module is pinfold:
-        return asyncio.ensure_future(asyncio.to_thread(member.run, work, **options))
-    return asyncio.ensure_future(member.run(work, **options))
 
 
 class Consumer:
@@ -70,7 +58,7 @@ class Consumer:
             await asyncio.Event().wait()
         finally:
             self.told.add(item)
-            await until(self.may_end.is_set)
+            await eventually(self.may_end.is_set)
             del self.holds[item]
             await hold.write([MultiOp.set("/shards", item.encode())])
             self.last_writes.append(item)
@@ -88,16 +76,16 @@ async def members(client: Any) -> list[str]:
 async def test_revoked_item_moves_after_its_last_write(flavour: Flavour, hosts: str) -> None:
     async with flavour.open(hosts) as client:
         first = await Consumer.start(flavour, client, "a")
-        await until(lambda: len(first.holds) == 6)
+        await eventually(lambda: len(first.holds) == 6)
         first.may_end.clear()
         second = await Consumer.start(flavour, client, "b")
-        await until(lambda: len(first.told) == 3)
+        await eventually(lambda: len(first.told) == 3)
         assert not any(first.holds[item].held for item in first.told)
         assert len((await settle(client.get_children("/shards/claims"))).names) == 12
         assert second.calls == []
 
         first.may_end.set()
-        await until(lambda: len(second.holds) == 3)
+        await eventually(lambda: len(second.holds) == 3)
         assert set(first.last_writes) == set(second.calls) == first.told
     # Closing the client ends both runs without an error.
     await asyncio.gather(first.run, second.run)
@@ -108,16 +96,16 @@ async def test_lost_item_never_writes_and_is_called_again_after_its_work(
 ) -> None:
     async with flavour.open(hosts) as client:
         consumer = await Consumer.start(flavour, client, "a", ["x"])
-        await until(lambda: consumer.holds)
+        await eventually(lambda: consumer.holds)
         lost = consumer.holds["x"]
         consumer.may_end.clear()
         await settle(client.delete(lost.path))
-        await until(lambda: consumer.told)
+        await eventually(lambda: consumer.told)
         with pytest.raises(pinfold.ClaimLostError):
             await settle(consumer.member.write("x", []))
 
         consumer.may_end.set()
-        await until(lambda: len(consumer.calls) == 2)
+        await eventually(lambda: len(consumer.calls) == 2)
         assert consumer.last_writes == []
         await settle(client.multi([consumer.holds["x"].check()]))
         with pytest.raises(pinfold.NoNodeError):
@@ -131,10 +119,10 @@ async def test_stop_notifies_all_items_and_leaves_after_their_work(
 ) -> None:
     async with flavour.open(hosts) as client:
         consumer = await Consumer.start(flavour, client, "a")
-        await until(lambda: len(consumer.holds) == 6)
+        await eventually(lambda: len(consumer.holds) == 6)
         consumer.may_end.clear()
         await settle(getattr(consumer.member, how)())
-        await until(lambda: len(consumer.told) == 6)
+        await eventually(lambda: len(consumer.told) == 6)
         assert await members(client) == ["a"]
 
         consumer.may_end.set()
@@ -148,7 +136,7 @@ async def test_cancelled_run_leaves_after_its_work(hosts: str) -> None:
     flavour = Flavour(pinfold.asyncio, None)
     async with flavour.open(hosts) as client:
         consumer = await Consumer.start(flavour, client, "a")
-        await until(lambda: len(consumer.holds) == 6)
+        await eventually(lambda: len(consumer.holds) == 6)
         consumer.run.cancel()
         with pytest.raises(asyncio.CancelledError):
             await consumer.run
@@ -214,7 +202,7 @@ async def test_run_starts_from_the_current_claims(flavour: Flavour, hosts: str) 
         assert (await settle(member.next())).kind == "partition_revoked"
 
         first = Consumer(flavour, member)
-        await until(lambda: len(first.holds) == len(second.holds) == 3)
+        await eventually(lambda: len(first.holds) == len(second.holds) == 3)
         assert sorted(first.calls + second.calls) == ITEMS
         with pytest.raises(pinfold.InvalidArgumentError, match="beside run"):
             await settle(member.next())
@@ -227,7 +215,7 @@ async def test_run_starts_from_the_current_claims(flavour: Flavour, hosts: str) 
 async def test_removed_member_ends_its_run(flavour: Flavour, hosts: str) -> None:
     async with flavour.open(hosts) as client:
         consumer = await Consumer.start(flavour, client, "a")
-        await until(lambda: len(consumer.holds) == 6)
+        await eventually(lambda: len(consumer.holds) == 6)
         await settle(client.delete("/shards/members/a"))
         with pytest.raises(pinfold.ClaimLostError, match="members/a"):
             await consumer.run
@@ -241,10 +229,10 @@ async def test_expiry_ends_the_run_unless_the_session_is_renewed(
     with pinfold.Server() as server:
         async with flavour.open(server.address, renew_session=renews) as client:
             consumer = await Consumer.start(flavour, client, "a")
-            await until(lambda: len(consumer.holds) == 6)
+            await eventually(lambda: len(consumer.holds) == 6)
             server.expire_session(client.session_id)
             if renews:
-                await until(lambda: len(consumer.calls) == 12)
+                await eventually(lambda: len(consumer.calls) == 12)
             else:
                 with pytest.raises(pinfold.SessionExpiredError, match="renew_session"):
                     await consumer.run
@@ -258,11 +246,11 @@ async def test_blocked_callback_delays_no_call_and_no_notice(hosts: str) -> None
     async with flavour.open(hosts) as client:
         client.exists("/trigger", watch=lambda _: (is_blocked.set(), may_return.wait(60)))
         client.create("/trigger")
-        await until(is_blocked.is_set)
+        await eventually(is_blocked.is_set)
         first = await Consumer.start(flavour, client, "a")
-        await until(lambda: len(first.holds) == 6)
+        await eventually(lambda: len(first.holds) == 6)
         second = await Consumer.start(flavour, client, "b")
-        await until(lambda: len(second.holds) == 3)
+        await eventually(lambda: len(second.holds) == 3)
         for consumer in (first, second):
             consumer.member.stop()
             await consumer.run
@@ -321,20 +309,20 @@ async def test_outage_does_not_end_a_run_of_many_items(pinfold_server: pinfold.S
     ) as client:
         member = await pinfold.asyncio.partitioner(client, "/shards", "a", items)
         run = asyncio.ensure_future(member.run(work))
-        await until(lambda: len(working) == len(items))
+        await eventually(lambda: len(working) == len(items))
         await client.sync("/")
 
         pinfold_server.pause_link()
         may_write.set()
         await asyncio.sleep(0.5)
         pinfold_server.cut_link()
-        await until(lambda: len(failed) == len(items) - 1)
+        await eventually(lambda: len(failed) == len(items) - 1)
         await asyncio.sleep(0.5)
         is_down.set()
         read = client.exists("/")
 
         pinfold_server.restore_link()
         assert await read
-        await until(lambda: len(working) == len(items) or run.done())
+        await eventually(lambda: len(working) == len(items) or run.done())
         member.stop()
         await run

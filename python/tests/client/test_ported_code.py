@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 from conftest import Flavour, settle
-from eventually import eventually
+from polling import eventually
 
 import pinfold
 import pinfold.asyncio

@@ -7,8 +7,9 @@ import threading
 from typing import Any
 
 import pytest
+from background_runs import start_run
 from conftest import Flavour, settle
-from test_partition_run import start_run, until
+from polling import eventually
 
 import pinfold
 
@@ -27,7 +28,7 @@ async def test_error_of_a_leader_is_logged(
     async with flavour.open(hosts) as client:
         with pytest.raises(ValueError, match="record 17"):
             await start_run(flavour, flavour.module.LeaderElection(client, "/failing"), fail)
-        await until(lambda: has_line(caplog, "ValueError: record 17", 'path="/failing"'))
+        await eventually(lambda: has_line(caplog, "ValueError: record 17", 'path="/failing"'))
 
 
 async def test_error_of_an_item_is_logged(
@@ -37,7 +38,7 @@ async def test_error_of_an_item_is_logged(
         member = await settle(flavour.module.partitioner(client, "/shards", "a", ["broken"]))
         with pytest.raises(ValueError, match="record 17"):
             await start_run(flavour, member, fail)
-        await until(lambda: has_line(caplog, "ValueError: record 17", 'item="broken"'))
+        await eventually(lambda: has_line(caplog, "ValueError: record 17", 'item="broken"'))
 
 
 @pytest.mark.extended
@@ -58,8 +59,8 @@ async def test_work_that_ignores_a_stop_is_named(
             asyncio.to_thread(member.run, lambda *_: hang(member)),
         )
         try:
-            await until(lambda: has_line(caplog, "still running 30 s", 'path="/stuck"'))
-            await until(lambda: has_line(caplog, "still running 30 s", 'item="stuck"'))
+            await eventually(lambda: has_line(caplog, "still running 30 s", 'path="/stuck"'))
+            await eventually(lambda: has_line(caplog, "still running 30 s", 'item="stuck"'))
         finally:
             may_end.set()
             await runs

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import subprocess
 import sys
-import time
 from contextlib import closing
 from pathlib import Path
 
 import pytest
+from polling import wait_until
 
 import pinfold
 
@@ -34,8 +34,7 @@ def test_late_output_is_cancelled(
     with subprocess.Popen(command, cwd=tmp_path) as worker, closing(pinfold.App("/late")) as app:
         try:
             job = app.remote("release").submit()
-            while not (parts := app.jobs(task="absent")):
-                time.sleep(0.01)
+            parts = wait_until(lambda: app.jobs(task="absent"))
             assert job.cancel(workflow=True)
             with pytest.raises(pinfold.JobFailedError, match="cancelled"):
                 app.job(parts[0].id).result(30)

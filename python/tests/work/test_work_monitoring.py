@@ -6,13 +6,13 @@ import http.client
 import json
 import socket
 import time
-from collections.abc import Callable
 from contextlib import ExitStack, closing
 from pathlib import Path
 from typing import Any
 
 import pytest
-from supervised import PATIENCE, Supervisor, failure, submitter, supervise
+from polling import wait_until
+from supervised import Supervisor, failure, submitter, supervise
 
 import pinfold
 
@@ -56,13 +56,6 @@ class Endpoint:
     def value(self, series: str) -> float:
         samples = dict(line.rsplit(" ", 1) for line in self.get("/metrics")[1].splitlines())
         return float(samples.get(f"pinfold_worker_{series}", "nan"))
-
-
-def wait_until(condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + PATIENCE
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.02)
 
 
 def test_attempts_appear_in_the_metrics_and_the_json_log(tmp_path: Path, hosts: str) -> None:
