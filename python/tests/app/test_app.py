@@ -8,7 +8,6 @@ import queue
 import runpy
 import subprocess
 import sys
-import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
@@ -19,6 +18,7 @@ from typing import Any, TypeVar
 
 import pytest
 import sample_tasks
+from polling import wait_until
 from sample_tasks import Price
 
 import pinfold
@@ -49,13 +49,6 @@ def despite_load(result: Callable[[], T]) -> T:
 
 def add(x: int, y: int = 10) -> int:
     return x + y
-
-
-def eventually(read: Callable[[], T]) -> T:
-    """Returns the first true value of `read`. The test's timeout limits the wait."""
-    while not (value := read()):
-        time.sleep(0.01)
-    return value
 
 
 def test_fixture_runs_an_application(pinfold_worker: Callable[[pinfold.App], object]) -> None:
@@ -106,7 +99,7 @@ def test_retry_replaces_the_backoff(app: pinfold.App) -> None:
 
     with app.worker():
         job = flaky.submit()
-        eventually(lambda: job.status().attempt == 3)
+        wait_until(lambda: job.status().attempt == 3)
         with pytest.raises(TimeoutError, match=r"not due yet.*attempt failed: Retry: busy"):
             despite_load(partial(job.result, timeout=0))
 
@@ -149,7 +142,7 @@ def test_handlers_report_progress_and_see_cancellation(app: pinfold.App) -> None
 
     with app.worker():
         for job in (blocking.submit(), suspended.submit()):
-            assert eventually(job.progress) == {"step": 2}
+            assert wait_until(job.progress) == {"step": 2}
             with pytest.raises(TimeoutError, match="attempt 1 is running on worker"):
                 despite_load(partial(job.result, timeout=0))
             assert job.cancel("enough")
@@ -172,7 +165,7 @@ def test_results_expire(hosts: str) -> None:
     task = app.task(add)
     with app.worker(), pytest.raises(pinfold.NoNodeError, match="its result has expired"):
         job = task.submit(1)
-        eventually(lambda: not job.status())
+        wait_until(lambda: not job.status())
     app.close()
 
 
@@ -279,7 +272,7 @@ def test_application_survives_session_expiry(pinfold_server: pinfold.Server) -> 
     task = app.task(add)
     job = task.submit(1)
     for use in (job.status, job.progress, lambda: task.options(key="k").submit(2), job.cancel):
-        pinfold_server.expire_session(eventually(lambda: app._connection.client().session_id))
+        pinfold_server.expire_session(wait_until(lambda: app._connection.client().session_id))
         use()
     with app.worker():
         assert task.submit(3).result() == 13

@@ -8,6 +8,7 @@ import time
 from typing import Any
 
 import pytest
+from polling import wait_until
 
 import pinfold
 
@@ -77,5 +78,4 @@ def test_worker_starts_on_a_full_server_and_stores_its_schedule_later() -> None:
             assert job.result(timeout=30) == "done"
             assert not client.exists("/shop/schedules/report")
             client.delete("/ballast")
-            while not client.exists("/shop/schedules/report"):
-                time.sleep(0.01)
+            wait_until(lambda: client.exists("/shop/schedules/report"))

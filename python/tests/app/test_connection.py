@@ -6,7 +6,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 
-from test_app import eventually
+from polling import wait_until
 
 import pinfold
 
@@ -22,7 +22,7 @@ def test_reloaded_module_opens_no_further_session(hosts: str) -> None:
     assert client.exists("/web")
     del app, apps
     gc.collect()
-    eventually(lambda: client.state is pinfold.SessionState.CLOSED)
+    wait_until(lambda: client.state is pinfold.SessionState.CLOSED)
 
 
 def test_close_waits_for_submissions_of_other_threads(pinfold_server: pinfold.Server) -> None:
@@ -32,7 +32,7 @@ def test_close_waits_for_submissions_of_other_threads(pinfold_server: pinfold.Se
     pinfold_server.pause_link()
     with ThreadPoolExecutor(3) as threads:
         submitted = [threads.submit(ping.submit) for _ in range(3)]
-        eventually(lambda: len(app._connection._submissions) == 3)
+        wait_until(lambda: len(app._connection._submissions) == 3)
         threading.Timer(0.1, pinfold_server.restore_link).start()
         app.close()
     assert len({it.result().id for it in submitted}) == 3

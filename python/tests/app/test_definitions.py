@@ -14,6 +14,7 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from polling import wait_until
 
 import pinfold
 from pinfold._app.json_form.serializer import NO_CONVERSIONS
@@ -86,8 +87,7 @@ def test_failure_job_inherits_no_further_one(apps) -> None:
     apps[1].task(report, name="second", on_failure="first")
     with apps[0].worker(), apps[1].worker():
         first.submit()
-        while not apps[0].jobs("failed", "second"):
-            time.sleep(0.02)
+        wait_until(lambda: apps[0].jobs("failed", "second"))
     assert len(apps[0].jobs()) == 2
 
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass, make_dataclass
 from typing import Any
 
 import pydantic
 import pytest
+from polling import wait_until
 
 import pinfold
 
@@ -83,8 +83,7 @@ def test_job_fails_once_the_last_worker_that_might_fit_has_left(
         block.submit()
         started.wait()
         job = send.submit("ann", language="de")
-        while "was declined" not in caplog.text:
-            time.sleep(0.01)
+        wait_until(lambda: "was declined" in caplog.text)
         with pytest.raises(TimeoutError):
             job.result(timeout=0.2)
         busy.stop(0)

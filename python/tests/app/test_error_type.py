@@ -8,8 +8,8 @@ from collections.abc import Iterator
 from queue import SimpleQueue
 
 import pytest
-from test_app import eventually
-from test_workflows import Mode, echo, failure
+from job_fixtures import Mode, echo, failure
+from polling import wait_until
 
 import pinfold
 from pinfold import testing
@@ -55,7 +55,7 @@ def test_type_lasts_as_long_as_its_failure(app: pinfold.App) -> None:
         dead = failing.options(max_attempts=1).submit(NAME)
         delayed = failing.submit(NAME, delay=3600)
         failure(dead)
-        eventually(lambda: delayed.info().state == "delayed")
+        wait_until(lambda: delayed.info().state == "delayed")
     assert dead.retry()
     assert dead.info().error_type == delayed.info().error_type == NAME
     assert delayed.cancel("Obsolete: yes")

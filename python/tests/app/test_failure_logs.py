@@ -11,7 +11,7 @@ from types import FrameType
 from typing import Any
 
 import pytest
-from test_app import eventually
+from polling import wait_until
 
 import pinfold
 from pinfold.testing import eager
@@ -74,7 +74,7 @@ def test_time_limit_is_logged_with_the_handlers_stack_and_context(
 
     with app.worker():
         app.remote(name, time_limit=0.5, max_attempts=1).submit()
-        [(error, context)] = eventually(lambda: errors)
+        [(error, context)] = wait_until(lambda: errors)
         released.set()
     assert (type(error), context) == (TimeoutError, "r-17")
     assert [it.name for it in traceback.extract_tb(error.__traceback__)][:2] == [name, "wait"]
@@ -100,7 +100,7 @@ def test_time_limit_inside_a_call_to_pinfold_keeps_the_handlers_stack(
 
     with app.worker():
         polls.submit()
-        [(error, _)] = eventually(lambda: errors)
+        [(error, _)] = wait_until(lambda: errors)
         released.set()
     stack = [it.name for it in traceback.extract_tb(error.__traceback__)]
     assert stack[0] == "polls"

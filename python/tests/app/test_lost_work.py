@@ -6,7 +6,7 @@ import os
 import signal
 
 import pytest
-from test_child import spawn
+from child_process import spawn
 
 LEAVE_WORK = [
     "future_result",

@@ -11,8 +11,8 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from test_app import eventually
-from test_workflows import EXAMPLES, Mode, echo, failure
+from job_fixtures import EXAMPLES, Mode, echo, failure
+from polling import wait_until
 
 import pinfold
 from pinfold import testing
@@ -160,7 +160,7 @@ def test_examples(hosts: str, running: Mode, monkeypatch: pytest.MonkeyPatch) ->
     with running(billing["app"]):
         job = billing["charge"].submit(1)
         assert failure(job).error_type == "ConnectionError"
-        eventually(lambda: billing["app"].jobs("done", "alert"))
+        wait_until(lambda: billing["app"].jobs("done", "alert"))
         billing["print_failures"]()
         billing["begin_outage"]()
         billing["gateway"]["is_up"] = True
@@ -196,7 +196,7 @@ def test_job_fails_although_its_traceback_cannot_be_formatted(
 def test_replacement_restarts_the_delay(app: pinfold.App) -> None:
     task = app.task(echo, key="one", replace=True, delay=60)
     before = task.submit(1).info()
-    eventually(lambda: task.submit(2).info().due_at > before.due_at + timedelta(seconds=0.05))
+    wait_until(lambda: task.submit(2).info().due_at > before.due_at + timedelta(seconds=0.05))
     assert [(it.id, it.args) for it in app.jobs()] == [(before.id, (2,))]
     with pytest.raises(pinfold.InvalidArgumentError, match="replace needs a key"):
         task.options(key=None).submit(1)
@@ -208,7 +208,7 @@ def test_jitter_spreads_the_retries(app: pinfold.App) -> None:
     task = app.task(lambda: 1 / 0, name="fail", initial_backoff=1000, backoff_jitter=0.5)
     with app.worker():
         task.submit_many([()] * 20)
-        eventually(lambda: app.counts().delayed == 20)
+        wait_until(lambda: app.counts().delayed == 20)
     delays = [(it.due_at - it.started_at).total_seconds() for it in app.jobs()]
     assert 499 < min(delays) < max(delays) - 100 < 960
 
@@ -264,7 +264,7 @@ def test_progress_async_returns_the_latest_report(app: pinfold.App) -> None:
     assert asyncio.run(job.progress_async()) is None
     with app.worker():
         try:
-            assert eventually(lambda: asyncio.run(job.progress_async())) == {"step": 1}
+            assert wait_until(lambda: asyncio.run(job.progress_async())) == {"step": 1}
         finally:
             may_end.set()
 

@@ -9,7 +9,7 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass
 
 import pytest
-from test_workflows import Mode
+from job_fixtures import Mode
 
 import pinfold
 from pinfold import testing

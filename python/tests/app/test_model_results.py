@@ -12,8 +12,8 @@ from uuid import UUID
 import pydantic
 import pytest
 from generated_values import Level
-from test_losses import EVENING, ID, MORNING, PRICE, as_result, in_dataclass, in_model
-from test_round_trip import Event, deliver, signature_for
+from round_trip import as_result, deliver, in_dataclass, in_model, signature_for
+from sample_values import EVENING, ID, MORNING, PRICE, Event, Visit
 
 from pinfold._app.json_form import signature
 from pinfold._app.json_form.label_text import written_label
@@ -142,10 +142,6 @@ class Offer(pydantic.BaseModel):
 def test_model_without_an_annotation_keeps_the_forms_of_its_serializers() -> None:
     expected = Offer().model_dump(mode="json") | {"id": ID}
     assert repr(as_result(Any, [Offer()])) == repr([expected])
-
-
-class Visit(pydantic.BaseModel):
-    at: datetime
 
 
 class Diary(pydantic.BaseModel):

@@ -13,7 +13,7 @@ from opentelemetry import baggage, context, trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor, SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
-from test_app import eventually
+from polling import wait_until
 
 import pinfold
 from pinfold.opentelemetry import instrument
@@ -118,7 +118,7 @@ def test_spans_are_exported_while_a_handler_ignores_its_time_limit(app: pinfold.
     hang = app.task(lambda: released.wait(), name="hang", time_limit=0.5, max_attempts=1)
     with app.worker():
         hang.submit()
-        created, processed = eventually(exporter.get_finished_spans)
+        created, processed = wait_until(exporter.get_finished_spans)
         released.set()
     provider.shutdown()
     assert (created.status.is_ok, processed.attributes["error.type"]) == (True, "TimeoutError")

@@ -10,7 +10,7 @@ import subprocess
 import sys
 import threading
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
@@ -20,6 +20,7 @@ import pytest
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from polling import wait_until
 
 import pinfold
 from pinfold.opentelemetry import instrument
@@ -68,12 +69,6 @@ def cut_off(tmp_path: Path, shop: Shop) -> Iterator[Shop]:
             yield it
 
 
-def until(condition: Callable[[], object]) -> None:
-    """Polls a condition. pytest-timeout ends a wait that never finishes."""
-    while not condition():
-        time.sleep(0.01)
-
-
 def test_caller_relays_only_what_has_committed(shop: Shop) -> None:
     shop.note.submit_in(shop.database, "rolled back")
     shop.database.rollback()
@@ -84,7 +79,7 @@ def test_caller_relays_only_what_has_committed(shop: Shop) -> None:
         shop.database.execute("ROLLBACK TO part")
         shop.note.submit_in(shop.database.cursor(), "last")
         assert shop.stored() == []
-    until(lambda: shop.outbox.stats().rows == 0)
+    wait_until(lambda: shop.outbox.stats().rows == 0)
     assert shop.stored() == ["first", "last"]
 
 
@@ -96,13 +91,13 @@ def test_temporary_server_leaves_the_rows_of_permanent_ones(
         closing(Shop(tmp_path / "shop.db", server.address)) as real,
     ):
         with real.app.worker():
-            until(lambda: shop.database.execute(BINDINGS).fetchall())
+            wait_until(lambda: shop.database.execute(BINDINGS).fetchall())
         with cut_off.database:
             cut_off.note.submit_in(cut_off.database, 1)
         with shop.app.worker():
-            until(lambda: "this server is temporary" in caplog.text)
+            wait_until(lambda: "this server is temporary" in caplog.text)
         with real.app.worker():
-            until(lambda: real.ran == [1])
+            wait_until(lambda: real.ran == [1])
     assert shop.stored() == []
 
 
@@ -112,11 +107,11 @@ def test_time_in_the_table_counts_towards_the_start_deadline(shop: Shop, cut_off
         cut_off.note.options(schedule_to_start=60, delay=30).submit_in(cut_off.database, "in time")
         cut_off.database.execute("UPDATE pinfold_outbox SET created_ms = created_ms - 61000")
     with shop.app.worker():
-        until(lambda: shop.ran and shop.app.jobs("failed"))
+        wait_until(lambda: shop.ran and shop.app.jobs("failed"))
         [late] = shop.app.jobs("failed")
         assert (shop.ran, late.cause) == (["in time"], "deadline")
         assert shop.app.job(late.id).retry()
-        until(lambda: shop.ran == ["in time", "late"])
+        wait_until(lambda: shop.ran == ["in time", "late"])
 
 
 @pytest.mark.extended
@@ -131,20 +126,20 @@ def test_receipts_make_room_when_another_app_fills_the_server(tmp_path: Path) ->
             for value in range(200):
                 shop.note.submit_in(shop.database, value)
         with shop.app.worker():
-            until(lambda: len(shop.ran) == 200 and shop.outbox.stats().rows == 0)
+            wait_until(lambda: len(shop.ran) == 200 and shop.outbox.stats().rows == 0)
         with suppress(pinfold.QuotaExceededError):
             for number in itertools.count():
                 client.create(f"/filler-{number}", bytes(2_000))
         # No shortage removes the receipts of the last few seconds.
         server.step_clock(6_000)
         with shop.app.worker():
-            until(lambda: client.get_all_children_number("/shop/outbox/receipts") < 110)
+            wait_until(lambda: client.get_all_children_number("/shop/outbox/receipts") < 110)
 
 
 def test_row_commits_at_once_in_autocommit_mode(shop: Shop) -> None:
     shop.database.isolation_level = None
     shop.note.submit_in(shop.database, 1)
-    until(lambda: shop.stored() == [1])
+    wait_until(lambda: shop.stored() == [1])
 
 
 def test_worker_relays_the_rows_of_an_outage_with_their_options(shop: Shop, cut_off: Shop) -> None:
@@ -158,7 +153,9 @@ def test_worker_relays_the_rows_of_an_outage_with_their_options(shop: Shop, cut_
     assert (stats.rows, stats.failed) == (3, 0)
     assert stats.oldest_age is not None
     with shop.app.worker():
-        until(lambda: shop.outbox.stats() == pinfold.OutboxStats(rows=0, failed=0, oldest_age=None))
+        wait_until(
+            lambda: shop.outbox.stats() == pinfold.OutboxStats(rows=0, failed=0, oldest_age=None)
+        )
         delayed, now = shop.app.jobs()
         assert shop.app.job(now.id).result() == {"request": "17"}
     assert (delayed.args[0], shop.ran) == ("kept", ["now"])
@@ -169,7 +166,7 @@ def test_job_can_depend_on_another(shop: Shop) -> None:
     with shop.database:
         shop.note.options(after=[first]).submit_in(shop.database, first.output)
     with shop.app.worker():
-        until(lambda: shop.ran == [7])
+        wait_until(lambda: shop.ran == [7])
 
 
 def test_job_continues_the_trace_of_its_caller(shop: Shop, cut_off: Shop) -> None:
@@ -180,7 +177,7 @@ def test_job_continues_the_trace_of_its_caller(shop: Shop, cut_off: Shop) -> Non
     with provider.get_tracer("test").start_as_current_span("request"), cut_off.database:
         cut_off.note.submit_in(cut_off.database, 1)
     with shop.app.worker():
-        until(lambda: shop.ran)
+        wait_until(lambda: shop.ran)
     finished = spans.get_finished_spans()
     assert [span.name for span in finished] == ["create note", "request", "process note"]
     assert len({span.context.trace_id for span in finished}) == 1
@@ -192,9 +189,9 @@ def test_rows_wait_while_the_queue_is_full(shop: Shop) -> None:
         with shop.database:
             for value in range(5):
                 shop.note.options(max_waiting=2).submit_in(shop.database, value)
-        until(lambda: len(shop.stored()) == 2 and shop.outbox.stats().rows == 3)
+        wait_until(lambda: len(shop.stored()) == 2 and shop.outbox.stats().rows == 3)
         shop.app.resume()
-        until(lambda: len(shop.ran) == 5)
+        wait_until(lambda: len(shop.ran) == 5)
     assert sorted(shop.ran) == list(range(5))
 
 
@@ -204,7 +201,7 @@ def test_unusable_row_is_kept_and_blocks_no_other(shop: Shop, cut_off: Shop) -> 
         database.execute("UPDATE pinfold_outbox SET options = 'not JSON'")
         cut_off.note.submit_in(database, 2)
     with shop.app.worker():
-        until(lambda: shop.ran and shop.outbox.stats().rows == 0)
+        wait_until(lambda: shop.ran and shop.outbox.stats().rows == 0)
     assert (shop.ran, shop.outbox.stats().failed) == ([2], 1)
     assert shop.database.execute("SELECT error FROM pinfold_outbox").fetchone()[0]
 
@@ -225,7 +222,7 @@ def test_relay_outlasts_a_database_that_it_cannot_open(shop: Shop, hosts: str) -
         # This leaves the row to the worker.
         shop.app.close()
     with worker.worker():
-        until(lambda: shop.ran == [1])
+        wait_until(lambda: shop.ran == [1])
 
 
 @pytest.mark.filterwarnings("ignore:.*fork.*:DeprecationWarning")
@@ -236,7 +233,7 @@ def test_process_can_fork_while_it_relays(shop: Shop) -> None:
 
     def order_and_wait(value: int) -> None:
         order(value)
-        until(lambda: value in shop.stored())
+        wait_until(lambda: value in shop.stored())
 
     class SlowConnection(sqlite3.Connection):
         def commit(self) -> None:
@@ -313,7 +310,7 @@ def test_missing_table_names_the_remedy(tmp_path: Path, hosts: str) -> None:
         shop.database.execute(shop.outbox.schema)
         with shop.database:
             shop.note.submit_in(shop.database, "'); DROP TABLE x; -- \0 ?%s")
-        until(lambda: shop.stored() == ["'); DROP TABLE x; -- \0 ?%s"])
+        wait_until(lambda: shop.stored() == ["'); DROP TABLE x; -- \0 ?%s"])
 
 
 def test_test_modes_need_neither_a_server_nor_a_table(cut_off: Shop) -> None:

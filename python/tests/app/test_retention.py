@@ -7,8 +7,8 @@ from contextlib import closing
 from typing import Any
 
 import pytest
-from test_app import eventually
-from test_workflows import echo
+from job_fixtures import echo
+from polling import wait_until
 
 import pinfold
 
@@ -37,5 +37,5 @@ def test_submitter_is_warned_of_a_shorter_retention(
     with closing(web), closing(workers):
         web.task(echo).submit(1)
         with workers.worker():
-            eventually(lambda: "set keep_results" in caplog.text)
+            wait_until(lambda: "set keep_results" in caplog.text)
     assert "set keep_failed" not in caplog.text

@@ -9,7 +9,7 @@ from contextlib import closing
 from typing import Any
 
 import pytest
-from test_workflows import Mode, echo, failure
+from job_fixtures import Mode, echo, failure
 
 import pinfold
 from pinfold import testing

@@ -9,8 +9,8 @@ from contextlib import closing, nullcontext
 from datetime import timedelta
 
 import pytest
-from test_app import eventually
-from test_workflows import Mode, echo
+from job_fixtures import Mode, echo
+from polling import wait_until
 
 import pinfold
 from pinfold import testing
@@ -46,6 +46,6 @@ def test_replaced_schedule_keeps_its_due_times(app: pinfold.App, mode: Mode) -> 
         app.add_schedule("a", task, every=60, args=(1,))
         [first] = app.schedules()
         added_by = time.time()
-        eventually(lambda: time.time() > added_by + 0.01)
+        wait_until(lambda: time.time() > added_by + 0.01)
         app.add_schedule("a", task, every=60, args=(2,))
         assert app.schedules() == [dataclasses.replace(first, args=(2,))]

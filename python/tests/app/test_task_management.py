@@ -11,8 +11,8 @@ from contextlib import closing, nullcontext
 from typing import Any
 
 import pytest
-from test_app import eventually
-from test_workflows import Mode, echo, failure
+from job_fixtures import Mode, echo, failure
+from polling import wait_until
 
 import pinfold
 from pinfold import testing
@@ -82,7 +82,7 @@ def test_aliases_share_the_limit_of_their_task(app: pinfold.App) -> None:
     with app.worker():
         try:
             assert other.submit(1).result() == 1
-            eventually(lambda: states(hold) == {"waiting": 1, "running": 1})
+            wait_until(lambda: states(hold) == {"waiting": 1, "running": 1})
             assert jobs[1].info().waits_for == "hold has reached its limit of 1 running"
         finally:
             may_end.set()
@@ -149,13 +149,13 @@ def test_asyncio_forms_end_a_backoff(app: pinfold.App) -> None:
 
     async def main() -> None:
         job = await flaky.submit_async()
-        await asyncio.to_thread(eventually, lambda: flaky.counts().delayed)
+        await asyncio.to_thread(wait_until, lambda: flaky.counts().delayed)
         await flaky.pause_async()
         await flaky.set_limit_async(max_starts=10, period=60)
         assert await job.run_now_async()
         assert (await flaky.counts_async()).is_paused
         await flaky.resume_async()
-        await asyncio.to_thread(eventually, lambda: flaky.counts().delayed)
+        await asyncio.to_thread(wait_until, lambda: flaky.counts().delayed)
         assert await flaky.run_delayed_async(error_type="ConnectionError") == 1
         found = await flaky.find_async("k")
         assert found is not None

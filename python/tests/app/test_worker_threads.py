@@ -4,7 +4,7 @@ import asyncio
 import threading
 from contextlib import closing
 
-from test_app import eventually
+from polling import wait_until
 
 import pinfold
 
@@ -27,4 +27,4 @@ def test_running_async_jobs_have_no_threads_of_their_own(hosts: str) -> None:
     with closing(app), app.worker(concurrency=JOBS):
         jobs = wait.submit_many([(index,) for index in range(JOBS)])
         assert 0 < max(job.result() for job in jobs) < len(earlier) + JOBS // 2
-    eventually(lambda: earlier.issuperset(threading.enumerate()))
+    wait_until(lambda: earlier.issuperset(threading.enumerate()))

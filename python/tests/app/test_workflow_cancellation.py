@@ -7,8 +7,8 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from test_app import eventually
-from test_workflows import Mode, app, echo, failure, running
+from job_fixtures import Mode, app, echo, failure, running
+from polling import wait_until
 
 import pinfold
 
@@ -48,7 +48,7 @@ def test_running_handler_loses_only_its_own_parts(
     with running(app):
         absent.options(key="found").submit()
         job = release.submit()
-        eventually(lambda: len(refusals) == 2)
+        wait_until(lambda: len(refusals) == 2)
         assert states(job, jobs.pop("part")) == ["cancelled"] * 2
         assert states(*jobs.values()) == ["waiting"] * 4
         assert "detached" in refusals[0]
@@ -71,7 +71,7 @@ def test_returned_output_is_cancelled_although_it_is_late(app: pinfold.App, runn
         for sees_cancellation in (False, True):
             jobs.clear()
             release.submit(sees_cancellation)
-            eventually(lambda: states(*jobs) == ["waiting", "cancelled", "cancelled"])
+            wait_until(lambda: states(*jobs) == ["waiting", "cancelled", "cancelled"])
 
 
 @pytest.mark.extended
@@ -95,7 +95,7 @@ def test_first_submit_after_the_cancellation_is_refused(app: pinfold.App) -> Non
         job.cancel()
         assert not job.cancel(workflow=True)
         cancelled.set()
-        eventually(lambda: len(outcomes) == 2)
+        wait_until(lambda: len(outcomes) == 2)
     assert outcomes == ["submitted", "refused"]
 
 
@@ -110,7 +110,7 @@ def test_failed_handlers_lose_their_parts_at_any_depth(app: pinfold.App, running
 
     with running(app):
         job = step.submit(2)
-        eventually(lambda: job.workflow().failed == 3)
+        wait_until(lambda: job.workflow().failed == 3)
         assert job.workflow().waiting == 1
         assert job.cancel(workflow=True)
         assert (job.workflow().waiting, job.workflow().cancelled) == (0, 1)
@@ -149,9 +149,9 @@ def test_dependents_of_the_returned_output_do_not_protect_it(
 
     with running(app):
         job = release.submit()
-        eventually(lambda: job.info().state == "blocked")
+        wait_until(lambda: job.info().state == "blocked")
         assert job.cancel(workflow=True)
-        eventually(lambda: states(*jobs) == ["cancelled", "cancelled", "failed"])
+        wait_until(lambda: states(*jobs) == ["cancelled", "cancelled", "failed"])
 
 
 @pytest.mark.extended
@@ -206,7 +206,7 @@ def test_running_part_gives_up_its_key_unless_its_attempt_is_the_last(
 
     with app.worker():
         root = app.remote("absent").submit(part.submit().output)
-        eventually(lambda: events)
+        wait_until(lambda: events)
         root.cancel(workflow=True)
         second = part.submit()
         assert second.existed == (max_attempts == 1)
@@ -237,9 +237,9 @@ def test_retried_handler_submits_its_cancelled_parts_again(app: pinfold.App, run
     with running(app):
         part.pause()
         job = build.submit()
-        eventually(lambda: seen and states(*seen) == ["cancelled"])
+        wait_until(lambda: seen and states(*seen) == ["cancelled"])
         assert job.retry()
-        eventually(lambda: len(seen) == 3)
+        wait_until(lambda: len(seen) == 3)
         part.resume()
         assert job.result() == 7
     assert seen[0].id != seen[1].id == seen[2].id
@@ -290,7 +290,7 @@ def test_nested_handler_is_only_repeated_if_none_of_its_parts_has_started(
 
     with running(app):
         failure(job := batch.submit())
-        eventually(lambda: states(*orders) == ["blocked"])
+        wait_until(lambda: states(*orders) == ["blocked"])
         assert job.cancel(workflow=True)
         assert job.retry()
         failure(job)
@@ -313,7 +313,7 @@ def test_late_output_spares_the_job_of_another_caller(
     with running(app):
         shared = absent.options(key="thumbnail").submit()
         page.submit()
-        eventually(lambda: states(*outputs) == ["cancelled"])
+        wait_until(lambda: states(*outputs) == ["cancelled"])
     assert states(shared) == ["waiting"]
 
 
@@ -370,7 +370,7 @@ def test_replaced_job_submits_no_failure_job(app: pinfold.App) -> None:
 
     with app.worker():
         old = render.submit("old")
-        eventually(lambda: old.info().state == "delayed")
+        wait_until(lambda: old.info().state == "delayed")
         new = render.submit("new")
         new.result()
         new.forget()

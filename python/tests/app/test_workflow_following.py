@@ -10,8 +10,8 @@ from dataclasses import asdict
 from typing import Any
 
 import pytest
-from test_app import eventually
-from test_workflows import Mode, app, echo, running
+from job_fixtures import Mode, app, echo, running
+from polling import wait_until
 
 import pinfold
 from pinfold import testing
@@ -140,9 +140,9 @@ def test_timeout_names_the_job_that_holds_the_workflow_up(app: pinfold.App) -> N
     first = hang.submit("hunter2")
     job = absent.submit(absent.submit(first.output).output)
     start = f"it is held up by {first.id} of task hang, which "
-    eventually(lambda: f"{start}is waiting: no worker is registered" in message())
+    wait_until(lambda: f"{start}is waiting: no worker is registered" in message())
     with app.worker():
-        eventually(lambda: f"{start}has run for " in message())
+        wait_until(lambda: f"{start}has run for " in message())
         assert "hunter2" not in message()
         may_end.set()
 

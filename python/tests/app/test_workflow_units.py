@@ -8,8 +8,8 @@ from typing import Any
 
 import pydantic
 import pytest
-from test_app import eventually
-from test_workflows import EXAMPLES, Mode, app, echo, failure, running
+from job_fixtures import EXAMPLES, Mode, app, echo, failure, running
+from polling import wait_until
 from typing_extensions import TypedDict
 
 import pinfold
@@ -163,7 +163,7 @@ def test_on_failure_options_reach_a_schedule_and_may_form_a_cycle(app: pinfold.A
         seen.append(pinfold.current_task().max_attempts)
 
     with app.worker():
-        assert eventually(lambda: seen)[0] == 7
+        assert wait_until(lambda: seen)[0] == 7
 
 
 def test_example_combines_once_if_its_pages_change_order() -> None:

@@ -9,47 +9,22 @@ import os
 import pickle
 import runpy
 from collections.abc import Callable, Iterator
-from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import date
-from pathlib import Path
 from typing import Any
 
 import pytest
-from test_app import eventually
+from job_fixtures import EXAMPLES, Mode, app, echo, failure, running
+from polling import wait_until
 
 import pinfold
 from pinfold import testing
 
-EXAMPLES = Path(__file__).parents[3] / "examples/jobs"
+__all__ = ["app", "running"]
+
 # The long form sets PINFOLD_FAN_OUTS=50, for 50 jobs with 200 parts each.
 FAN_OUTS = int(os.environ.get("PINFOLD_FAN_OUTS", "3"))
 PARTS = 4 * FAN_OUTS
-
-Mode = Callable[[pinfold.App], AbstractContextManager[Any]]
-
-
-@pytest.fixture
-def app(hosts: str) -> Iterator[pinfold.App]:
-    app = pinfold.App("/flows", hosts)
-    yield app
-    app.close()
-
-
-@pytest.fixture(params=["server", "eager"])
-def running(request: pytest.FixtureRequest) -> Mode:
-    """Runs the jobs of an application, on a single slot or in the eager mode."""
-    return testing.eager if request.param == "eager" else lambda app: app.worker(concurrency=1)
-
-
-def echo(value: Any) -> Any:
-    return value
-
-
-def failure(job: pinfold.Job[Any]) -> pinfold.JobFailedError:
-    with pytest.raises(pinfold.JobFailedError) as raised:
-        job.result()
-    return raised.value
 
 
 @dataclass
@@ -68,7 +43,7 @@ def test_example(hosts: str, running: Mode, monkeypatch: pytest.MonkeyPatch) -> 
     with running(app):
         report = example["start_report"](list(example["SITE"]))
         assert (report.result(), example["crawl"].submit("a.example").result()) == (6, 3)
-        [notice] = eventually(lambda: app.jobs("done", "notify"))
+        [notice] = wait_until(lambda: app.jobs("done", "notify"))
         assert notice.started_at >= report.info().finished_at
     app.close()
 
@@ -155,7 +130,7 @@ def test_on_failure_follows_a_cancellation_and_a_failed_input(
         assert [it.id for it in app.jobs("blocked")] == [blocked.id]
         assert (app.counts().blocked, app.counts().waiting) == (1, 1)
         stuck.cancel("not needed")
-        eventually(lambda: len(seen) == 2)
+        wait_until(lambda: len(seen) == 2)
     assert (seen[stuck.id].name, seen[stuck.id].cause) == ("absent", "cancelled")
     assert seen[blocked.id].reason == f"input {stuck.id} was cancelled: not needed"
 
