@@ -24,6 +24,7 @@ PACKAGING = Path(__file__).resolve().parents[1]
 ROOT = PACKAGING.parents[1]
 HOSTS = ("zoo1", "zoo2", "zoo3", "worker")
 SERVERS = HOSTS[:3]
+CONNECT_STRING = ",".join(f"{host}:2181" for host in SERVERS)
 PATIENCE = 90.0
 """The longest wait for an event in seconds. Only a failing test waits that long."""
 

@@ -10,10 +10,10 @@ import subprocess
 import sys
 from pathlib import Path
 from typing import Any
-from urllib.parse import quote
 
 import yaml
 from containers import (
+    CONNECT_STRING,
     PACKAGING,
     PATIENCE,
     ROOT,
@@ -25,27 +25,11 @@ from containers import (
     services,
     wait_until,
 )
+from prometheus import query, start_prometheus, values
 
 import pinfold
 
-HOSTS = ",".join(f"{host}:2181" for host in SERVERS)
 QUEUE_ALERTS = {"PinfoldQueueWithoutWorkers", "PinfoldQueueBacklog"}
-
-
-def start_prometheus(containers: Containers, for_seconds: int = 1) -> None:
-    """Starts Prometheus with the repository's files, in which minutes have become seconds."""
-    directory = containers.directory
-    rules = re.sub(r"for: \w+", f"for: {for_seconds}s", (PACKAGING / "alerts.yml").read_text())
-    (directory / "alerts.yml").write_text(re.sub(r"(seconds\)?) > \d+", r"\1 > 2", rules))
-    config = yaml.safe_load((PACKAGING / "prometheus.yml").read_text())
-    config["global"] = {"scrape_interval": "1s", "evaluation_interval": "500ms"}
-    # This network has no DNS server.
-    [discovery] = config["scrape_configs"][1].pop("dns_sd_configs")
-    targets = [f"{name}:{discovery['port']}" for name in discovery["names"]]
-    config["scrape_configs"][1]["static_configs"] = [{"targets": targets}]
-    (directory / "prometheus.yml").write_text(yaml.dump(config))
-    command = ["prometheus", "--config.file=prometheus.yml", "--storage.tsdb.path=series"]
-    containers.start("prometheus", [*command, "--web.listen-address=127.0.0.1:9090"], cwd=directory)
 
 
 def start_worker(containers: Containers, service: dict[str, Any]) -> subprocess.Popen[bytes]:
@@ -53,15 +37,6 @@ def start_worker(containers: Containers, service: dict[str, Any]) -> subprocess.
     variables = os.environ | service["environment"] | {"PINFOLD_PYTHON": sys.executable}
     command = entrypoint + service["command"]
     return containers.start("worker", command, env=variables, cwd=ROOT / "examples/app")
-
-
-def query(expression: str) -> list[Any]:
-    text = fetch(f"http://127.0.0.1:9090/api/v1/query?query={quote(expression)}")
-    return list(json.loads(text)["data"]["result"]) if text else []
-
-
-def values(expression: str) -> list[float]:
-    return [float(series["value"][1]) for series in query(expression)]
 
 
 def firing() -> set[str]:
@@ -104,7 +79,7 @@ def test_alerts_fire_and_clear(containers: Containers) -> None:
     servers = {it: containers.start_server(it, compose[it]["environment"]) for it in SERVERS}
     worker = start_worker(containers, compose["worker"])
     start_prometheus(containers)
-    app = pinfold.App("/shop", HOSTS)
+    app = pinfold.App("/shop", CONNECT_STRING)
     containers.callback(app.close)
     add = app.remote("add", max_attempts=1)
     wait_until(lambda: fetch("http://worker:9400/readyz"))
@@ -137,7 +112,7 @@ def test_alerts_fire_and_clear(containers: Containers) -> None:
     servers[follower].send_signal(signal.SIGCONT)
     filler.unlink()
     start_worker(containers, compose["worker"])
-    run("pinfold", "delete", f"/shop/dead/{failed.id}", "--hosts", HOSTS)
+    run("pinfold", "delete", f"/shop/dead/{failed.id}", "--hosts", CONNECT_STRING)
     wait_until(firing, lambda names: not names)
     assert [job.result(PATIENCE) for job in waiting] == [3] * len(waiting)
 

@@ -7,8 +7,17 @@ import re
 import subprocess
 import sys
 
-from containers import PACKAGING, SERVERS, Containers, fetch, run, services, wait_until
-from test_alerts import HOSTS, query, start_prometheus, values
+from containers import (
+    CONNECT_STRING,
+    PACKAGING,
+    SERVERS,
+    Containers,
+    fetch,
+    run,
+    services,
+    wait_until,
+)
+from prometheus import query, start_prometheus, values
 
 ELECTION = '/say "hi" \\ <b>'
 # The shortened duration of the alerts. A hand-over must fit, even if a round of 5 s has seen it.
@@ -39,7 +48,7 @@ def firing() -> set[tuple[str, str]]:
 
 def owners() -> set[str]:
     """Returns the owners of the items, or nothing unless each item is with its target."""
-    recipe = json.loads(run("pinfold", "holders", "/shards", "--json", "--hosts", HOSTS))
+    recipe = json.loads(run("pinfold", "holders", "/shards", "--json", "--hosts", CONNECT_STRING))
     items = recipe["items"]
     is_settled = recipe["all_owned"] and all(it["owner"] == it["target"] for it in items)
     return {it["owner"] for it in items if is_settled}
@@ -47,7 +56,7 @@ def owners() -> set[str]:
 
 def test_alerts_fire_for_faults_but_not_for_a_deployment(containers: Containers) -> None:
     def start(name: str, mode: str) -> subprocess.Popen[bytes]:
-        command = [sys.executable, "-c", PROCESS, HOSTS, ELECTION, name, mode]
+        command = [sys.executable, "-c", PROCESS, CONNECT_STRING, ELECTION, name, mode]
         return containers.start("application", command, stdin=subprocess.PIPE)
 
     compose = services(PACKAGING / "compose.yaml")
@@ -79,7 +88,7 @@ def test_alerts_fire_for_faults_but_not_for_a_deployment(containers: Containers)
     check_console()
 
     hung.communicate()
-    run("pinfold", "delete", ELECTION, "--hosts", HOSTS)
+    run("pinfold", "delete", ELECTION, "--hosts", CONNECT_STRING)
     wait_until(firing, lambda alerts: not alerts)
 
 
