@@ -1,7 +1,6 @@
 // Tests of dependent jobs and of managing jobs, with a server and in the eager mode.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setTimeout } from "node:timers/promises";
 import { inspect } from "node:util";
 import * as search from "../../../examples/jobs/debounce.mjs";
 import * as billing from "../../../examples/jobs/failed-jobs.mjs";
@@ -9,6 +8,7 @@ import * as crawler from "../../../examples/jobs/workflow.mjs";
 import { withApp, withEager, withRecording } from "../../dist/testing.js";
 import { App, currentTask, JobFailedError, JobFailure, TaskQueue } from "../../index.mjs";
 import { connect, failing, hosts } from "../fixtures.mjs";
+import { until } from "../polling.mjs";
 
 // The long form sets PINFOLD_FAN_OUTS=50, for 50 jobs with 200 parts each.
 const FAN_OUTS = Number(process.env.PINFOLD_FAN_OUTS ?? 3);
@@ -26,10 +26,6 @@ function newApp(t) {
   const app = new App(`/flows-${process.pid}-${count++}`, { hosts, serializer });
   t.after(() => app.close({ graceMs: 0 }));
   return [app, app.task("echo", (value) => value)];
-}
-
-async function eventually(read) {
-  while (!(await read())) await setTimeout(10);
 }
 
 /** Defines a test that runs on a single slot, and one in the eager mode. */
@@ -53,7 +49,8 @@ test(
     const report = await crawler.startReport(["a.example/", "a.example/about", "b.example/"]);
     assert.equal(await report.result(), 6);
     assert.equal(await (await crawler.crawl.submit("a.example")).result(), 3);
-    await eventually(async () => (await crawler.app.jobs({ state: "done", task: "notify" }))[0]);
+    const notice = async () => (await crawler.app.jobs({ state: "done", task: "notify" }))[0];
+    await until(notice, { timeoutMs: Infinity });
   }),
 );
 
@@ -62,7 +59,8 @@ test(
   withApp(billing.app, async () => {
     const job = await billing.charge.submit(1);
     await assert.rejects(job.result(), { errorType: "GatewayError", constructor: JobFailedError });
-    await eventually(async () => (await billing.app.jobs({ state: "done", task: "alert" }))[0]);
+    const alert = async () => (await billing.app.jobs({ state: "done", task: "alert" }))[0];
+    await until(alert, { timeoutMs: Infinity });
     billing.gateway.isUp = true;
     await billing.printFailures();
     await billing.beginOutage();

@@ -5,16 +5,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { Client, Partitioner, Server } from "../../index.mjs";
 import { extended } from "../extended.mjs";
 import { connect, room } from "../fixtures.mjs";
+import { until } from "../polling.mjs";
 
 const ITEMS = ["0", "1", "2", "3", "4", "5"];
-
-async function until(condition) {
-  const deadline = Date.now() + 60_000;
-  while (!condition()) {
-    assert.ok(Date.now() < deadline, "the condition did not come true");
-    await sleep(10);
-  }
-}
 
 /** Runs a member. Once told to stop, its work waits for `mayEnd` and writes once more. */
 async function consume(client, path, id, items = ITEMS) {

@@ -11,6 +11,7 @@ import { setTimeout } from "node:timers/promises";
 import { App, ensurePath, Server } from "../../index.mjs";
 import { program, project } from "../app/project.mjs";
 import { connect, failing, hosts } from "../fixtures.mjs";
+import { until } from "../polling.mjs";
 
 const require = createRequire(import.meta.url);
 const [pg, Sqlite] = [require("pg"), require("better-sqlite3")];
@@ -63,14 +64,6 @@ async function shop(t, driver, options) {
   const stored = async () => (await app.jobs({ limit: 1000 })).map((job) => job.args[0]);
   const waiting = (rows) => until(async () => (await outbox.stats()).rows === rows);
   return { ...opened, app, outbox, table, send: app.remote("send"), stored, waiting };
-}
-
-async function until(condition) {
-  const deadline = Date.now() + 60_000;
-  while (!(await condition())) {
-    assert.ok(Date.now() < deadline, `timed out waiting for ${condition}`);
-    await setTimeout(10);
-  }
 }
 
 for (const driver of Object.keys(DRIVERS)) {
