@@ -107,7 +107,9 @@
 //!
 //! In [`Scenario::Drain`], bursts of short tasks are assigned in shared multis. Cancellations make
 //! the server reject some of those, and the workers' connections pause or fail within their events.
-//! `checks/recipes/drain` checks the order of the assignments, and what each start record covers.
+//! Some bursts are large, some workers are on a slow link, and workers stop or crash while their
+//! results wait for a commit. `checks/recipes/drain` checks the order of the assignments, what each
+//! start record covers, and that only a fault repeats a job.
 //!
 //! In both [`Scenario::Workers`] and [`Scenario::Jobs`], most workers are those of an App, with or
 //! without a supervisor, and their handlers need time to stop. `checks/recipes/handlers` compares

@@ -18,6 +18,33 @@ use crate::link::Extensions;
 use crate::scene::{ROOT, Scene, Situation, payload, round_trips, served, unserved};
 use crate::simulate;
 
+/// Returns the round trips in which a worker with four slots runs 300 jobs of this size.
+fn round_trips_of_drain(payload_bytes: usize) -> u64 {
+    simulate(async {
+        let scene = Scene::start(Extensions::With, Situation::Busy).await;
+        let batch = vec![(payload(payload_bytes), served()); 300];
+        let jobs = scene.queue.submit_batch_with(batch).await.unwrap();
+        let client = scene.connect().await;
+        let app = AppHost::new(ROOT).tasks(["echo"]);
+        let running = app.worker().capacity(4).start(&client).await.unwrap();
+        let start = Instant::now();
+        tokio::select! {
+            () = running.worker().serve(async |_: Assignment| Ok(payload(0))) => panic!("stopped"),
+            last = scene.queue.result(&jobs[299]) => drop(last.unwrap()),
+        }
+        round_trips(start.elapsed())
+    })
+}
+
+#[test]
+fn round_trips_of_a_drain_do_not_jump_with_the_size_of_its_jobs() {
+    let small = round_trips_of_drain(15_000);
+    for payload_bytes in [17_000, 20_000] {
+        let large = round_trips_of_drain(payload_bytes);
+        assert!(2 * large <= 3 * small, "{large} round trips instead of {small}");
+    }
+}
+
 #[test]
 fn short_jobs_are_prefetched_again_after_a_slow_one() {
     simulate(async {

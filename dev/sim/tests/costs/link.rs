@@ -104,16 +104,17 @@ impl Link {
     pub(crate) async fn connect(
         extensions: Extensions,
         bandwidth: Bandwidth,
+        round_trip: Duration,
         traffic: Arc<Mutex<Traffic>>,
     ) -> (Link, DuplexStream) {
-        sleep(ROUND_TRIP).await;
+        sleep(round_trip).await;
         let (outgoing, from_client) = duplex(usize::MAX);
         let (relay_end, server_end) = duplex(usize::MAX);
         let (from_server, to_server) = split(relay_end);
         let arrived = watch::Sender::new(VecDeque::new());
         let meter = Arc::new(Meter { traffic, periodic_xids: Mutex::default() });
         tokio::spawn(relay_requests(from_client, to_server, extensions, bandwidth, meter.clone()));
-        tokio::spawn(relay_replies(from_server, arrived.clone(), bandwidth, meter));
+        tokio::spawn(relay_replies(from_server, arrived.clone(), bandwidth, round_trip, meter));
         (Link { outgoing: Mutex::new(outgoing), arrived }, server_end)
     }
 }
@@ -164,6 +165,7 @@ async fn relay_replies(
     mut server: impl AsyncRead + Unpin,
     client: watch::Sender<VecDeque<u8>>,
     bandwidth: Bandwidth,
+    round_trip: Duration,
     meter: Arc<Meter>,
 ) {
     let mut wire = Wire::new(bandwidth);
@@ -177,7 +179,7 @@ async fn relay_replies(
     while let Ok(frame) = read_frame(&mut server).await {
         meter.count_reply(&frame);
         wire.carry(&frame).await;
-        delayed.send((Instant::now() + ROUND_TRIP, frame)).unwrap();
+        delayed.send((Instant::now() + round_trip, frame)).unwrap();
     }
 }
 

@@ -7,6 +7,7 @@
 
 mod calls;
 mod cliffs;
+mod commits;
 mod link;
 mod memory;
 mod scene;

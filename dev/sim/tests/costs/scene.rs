@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::link::{Extensions, ROUND_TRIP, Traffic};
 use crate::table::{Column, Cost};
-use crate::world::{ADDRESS, SLOW_ADDRESS, World};
+use crate::world::{ADDRESS, NEAR_ADDRESS, SLOW_ADDRESS, World};
 
 pub(crate) const ROOT: &str = "/shop";
 
@@ -96,6 +96,11 @@ impl Scene {
 
     pub(crate) async fn connect(&self) -> Client {
         connect(&self.world).await
+    }
+
+    pub(crate) async fn connect_nearby(&self) -> Client {
+        let options = Options { world: Some(self.world.clone()), ..Options::new(NEAR_ADDRESS) };
+        Client::connect(options).await.unwrap()
     }
 
     pub(crate) async fn connect_slowly(&self, session_timeout: Duration) -> Client {

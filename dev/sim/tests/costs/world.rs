@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use pinfold_client::simulation::{Connecting, Socket};
 use pinfold_server::Config;
@@ -15,11 +16,13 @@ use tokio::io::DuplexStream;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use crate::link::{Bandwidth, Extensions, Link, Traffic};
+use crate::link::{Bandwidth, Extensions, Link, ROUND_TRIP, Traffic};
 
 pub(crate) const ADDRESS: &str = "server:2181";
 /// The address at which a client reaches the server through a link of 50 kB a second.
 pub(crate) const SLOW_ADDRESS: &str = "slow:2181";
+/// The address at which a client reaches the server with a round trip of a millisecond.
+pub(crate) const NEAR_ADDRESS: &str = "near:2181";
 const ZOO_CFG: &str = "dataDir=/data\nclientPortAddress=server\nclientPort=2181\n";
 /// The wall clock at the start, in milliseconds since the Unix epoch.
 const EPOCH_MS: i64 = 1_800_000_000_000;
@@ -74,9 +77,11 @@ impl pinfold_client::simulation::World for World {
             SLOW_ADDRESS => Bandwidth::BytesPerSecond(50_000),
             _ => Bandwidth::Unlimited,
         };
+        let round_trip =
+            if address == NEAR_ADDRESS { Duration::from_millis(1) } else { ROUND_TRIP };
         Box::pin(async move {
             let (link, stream) =
-                Link::connect(self.extensions, bandwidth, self.traffic.clone()).await;
+                Link::connect(self.extensions, bandwidth, round_trip, self.traffic.clone()).await;
             self.connections.send(stream).map_err(|_| io::ErrorKind::ConnectionRefused)?;
             Ok(Box::new(link) as Box<dyn Socket>)
         })

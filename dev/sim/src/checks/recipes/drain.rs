@@ -2,6 +2,8 @@
 //!
 //! - In a run without faults, tasks are assigned in the order of their IDs, although the server
 //!   rejects some multis.
+//! - In such a run, no job runs again once its handler has returned. Neither a slow link nor a stop
+//!   may lose a result.
 //! - A start record covers only tasks that the worker's application has received. Any other would
 //!   lose an attempt in a crash without having run, unless it has been cancelled.
 
@@ -17,18 +19,25 @@ pub(crate) const DRAIN: &str = "/drain";
 
 #[derive(Default)]
 pub(crate) struct DrainChecks {
-    pub(crate) checks_order: bool,
+    pub(crate) is_calm: bool,
     submitted: BTreeSet<String>,
     /// The waiting tasks that have never been assigned.
     unassigned: BTreeSet<String>,
     /// The task that the previous event has removed from `unassigned`.
     just_removed: Option<String>,
     received: BTreeSet<AssignmentId>,
+    /// The jobs whose handlers have returned a result.
+    returned: BTreeSet<String>,
 }
 
 impl DrainChecks {
     pub(crate) fn on_received(&mut self, id: AssignmentId) {
         self.received.insert(id);
+    }
+
+    pub(crate) fn on_returned(&mut self, job: &str) -> Result<(), String> {
+        let is_first = self.returned.insert(job.to_owned());
+        verify!(is_first || !self.is_calm, "{job} has run twice, although nothing has failed")
     }
 
     pub(crate) fn on_change(
@@ -53,7 +62,7 @@ impl DrainChecks {
     fn check_order(&self, task: &str) -> Result<(), String> {
         let is_first = self.just_removed.as_deref() == Some(task);
         match self.unassigned.first() {
-            Some(oldest) if self.checks_order && is_first && oldest.as_str() < task => {
+            Some(oldest) if self.is_calm && is_first && oldest.as_str() < task => {
                 Err(format!("{task} was assigned before the older {oldest}"))
             }
             _ => Ok(()),

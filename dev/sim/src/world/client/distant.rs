@@ -24,6 +24,10 @@ impl Distance {
     pub(crate) const FAR: Distance =
         Distance { delay: Duration::from_millis(100), bytes_per_second: 40_000 };
 
+    /// A link that carries a record of 100 kB well within any session timeout.
+    pub(crate) const REMOTE_OFFICE: Distance =
+        Distance { delay: Duration::from_millis(30), bytes_per_second: 600_000 };
+
     pub(crate) fn random(random: &mut Random) -> Distance {
         let delay = Duration::from_millis(*random.pick(&[2, 30, 100, 150]));
         Distance { delay, bytes_per_second: *random.pick(&[40_000, 200_000, 1_000_000]) }

@@ -129,7 +129,7 @@ impl<A: Application> Attempt<A> {
                     let task = offer.task.as_str();
                     user.recorder.with(|checks| checks.recipes.handlers.on_given_back(task));
                 }
-                let is_stored = host.finish(offer, outcome).await.is_ok();
+                let is_stored = host.finish_patiently(offer, outcome).await.is_ok();
                 app.on_end(offer, if is_stored { AttemptEnd::Settled } else { AttemptEnd::Lost });
             }
             Ending::Revoked(cause) => {
