@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use pinfold_glue::Error;
-use pinfold_glue::api::API;
+use pinfold_glue::table::API;
 
 pub(crate) use crate::generated::status::{
     BAD_ARGUMENTS, CLOSED, CONNECTION_LOSS, FORKED, INVALID_ARGUMENT, INVALID_CALLBACK,

@@ -3,7 +3,7 @@
 use std::ffi::{CString, c_char};
 use std::sync::OnceLock;
 
-use pinfold_glue::api;
+use pinfold_glue::table;
 
 use crate::failure::c_string;
 
@@ -12,7 +12,7 @@ use crate::failure::c_string;
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_version() -> *const c_char {
     static VERSION: OnceLock<CString> = OnceLock::new();
-    VERSION.get_or_init(|| c_string(api::API.version)).as_ptr()
+    VERSION.get_or_init(|| c_string(table::API.version)).as_ptr()
 }
 
 /// Returns a JSON description of the operations, enumerations and errors that this library
@@ -20,5 +20,5 @@ pub extern "C" fn pinfold_version() -> *const c_char {
 #[unsafe(no_mangle)]
 pub extern "C" fn pinfold_api_json() -> *const c_char {
     static JSON: OnceLock<CString> = OnceLock::new();
-    JSON.get_or_init(|| c_string(&api::json())).as_ptr()
+    JSON.get_or_init(|| c_string(&table::json())).as_ptr()
 }

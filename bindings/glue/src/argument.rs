@@ -9,9 +9,10 @@ use pinfold_recipes::JobId;
 use pinfold_recipes::internal::{JobHandle, ProvidedHold, TaskCall, Template, parse_job_id};
 use serde_json::{Value as Json, json};
 
-use crate::api::{API, Arg, Default as DefaultValue, Kind, Operation, Recipe};
+use crate::api::{self, Arg, Default as DefaultValue, Kind, Operation};
 use crate::enumeration::{name_of, value_of};
 use crate::error::Error;
+use crate::operations::{self, Entry, RECIPES};
 
 /// A dynamically typed argument passed in by a binding.
 #[derive(Debug, Clone, PartialEq)]
@@ -108,7 +109,7 @@ impl Argument {
         };
         let Argument::Number(number) = self else { return self.check_type(arg, false) };
         if let Some(enumeration) = arg.kind.enumeration() {
-            let variants = API.variants(enumeration);
+            let variants = api::variants(enumeration);
             if !variants.iter().any(|variant| i64::from(variant.value) == *number) {
                 let message = format!("{}: invalid {enumeration} value {number}", arg.name);
                 return Err(Error::invalid_argument(message));
@@ -292,8 +293,7 @@ pub(crate) fn validate_arguments(
 /// A recipe operation together with its validated arguments.
 #[derive(Debug, Clone)]
 pub struct RecipeCall {
-    recipe: &'static Recipe,
-    operation: &'static Operation,
+    operation: &'static Entry,
     arguments: Vec<Argument>,
     fails_on_timeout: bool,
 }
@@ -309,11 +309,10 @@ impl RecipeCall {
     /// Returns `INVALID_ARGUMENT` if the operation is unknown, or if an argument is missing or
     /// invalid. The message names the argument.
     pub fn new(name: &str, arguments: Vec<Argument>) -> Result<RecipeCall, Error> {
-        let (recipe, operation) = API
-            .recipe(name)
+        let operation = operations::find(name)
             .ok_or_else(|| Error::invalid_argument(format!("unknown recipe operation {name:?}")))?;
         let arguments = validate_arguments(operation, arguments)?;
-        Ok(RecipeCall { recipe, operation, arguments, fails_on_timeout: false })
+        Ok(RecipeCall { operation, arguments, fails_on_timeout: false })
     }
 
     pub(crate) fn with_late_as_error(self) -> RecipeCall {
@@ -328,18 +327,23 @@ impl RecipeCall {
 
     /// Returns the name of the recipe that the operation belongs to.
     pub(crate) fn recipe(&self) -> &'static str {
-        self.recipe.name
+        let name = self.operation.name;
+        let lists =
+            |recipe: &&operations::Recipe| recipe.operations.iter().any(|it| it.name == name);
+        let starts = |recipe: &&operations::Recipe| name.starts_with(recipe.name);
+        let recipe = RECIPES.iter().find(lists).or_else(|| RECIPES.iter().find(starts));
+        recipe.map_or("app", |recipe| recipe.name)
     }
 
     /// Returns the operation's name without the recipe prefix, such as `start` for `master_start`.
     pub(crate) fn verb(&self) -> &'static str {
         let name = self.operation.name;
-        let verb = name.strip_prefix(self.recipe.name).and_then(|rest| rest.strip_prefix('_'));
+        let verb = name.strip_prefix(self.recipe()).and_then(|rest| rest.strip_prefix('_'));
         verb.unwrap_or(name)
     }
 
     /// Returns the operation's entry in the API table.
-    pub fn operation(&self) -> &'static Operation {
+    pub fn operation(&self) -> &'static Entry {
         self.operation
     }
 
@@ -364,7 +368,7 @@ impl RecipeCall {
         };
         if let [Argument::Number(partitioner), Argument::Text(item), ..] = &self.arguments[..]
             && let Some(token) = token_of(partitioner.cast_unsigned(), item)
-            && let Some((_, operation)) = API.recipe(name)
+            && let Some(operation) = operations::find(name)
         {
             self.operation = operation;
             self.arguments.push(token.into());

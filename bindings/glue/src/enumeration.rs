@@ -3,7 +3,7 @@
 use pinfold_client::{AddWatchMode, CreateMode, WatcherType};
 
 use crate::Error;
-use crate::api::API;
+use crate::api;
 
 /// Returns the numeric value of the enum variant called `name`.
 ///
@@ -11,7 +11,7 @@ use crate::api::API;
 ///
 /// Returns `INVALID_ARGUMENT` if the enum has no such variant. The message lists the valid names.
 pub fn value_of(enumeration: &str, name: &str) -> Result<i32, Error> {
-    let variants = API.variants(enumeration);
+    let variants = api::variants(enumeration);
     if let Some(variant) = variants.iter().find(|variant| variant.name == name) {
         return Ok(variant.value);
     }
@@ -22,7 +22,7 @@ pub fn value_of(enumeration: &str, name: &str) -> Result<i32, Error> {
 
 /// Returns the name of the enum variant with the given value, or an empty string if there is none.
 pub fn name_of(enumeration: &str, value: i32) -> &'static str {
-    let variants = API.variants(enumeration);
+    let variants = api::variants(enumeration);
     variants.iter().find(|variant| variant.value == value).map_or("", |variant| variant.name)
 }
 

@@ -98,7 +98,7 @@ impl Error {
 
 /// Returns the stable name of an error code, or `API_ERROR` if the code is not in the API table.
 pub fn name_of(code: i32) -> &'static str {
-    let entry = crate::api::API.errors.iter().find(|error| error.code == code);
+    let entry = crate::api::ERRORS.iter().find(|error| error.code == code);
     entry.map_or("API_ERROR", |error| error.name)
 }
 

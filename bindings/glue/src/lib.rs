@@ -9,7 +9,7 @@
 //! a result, runtime threads never enter Python or JavaScript, and never run user code.
 //!
 //! In this crate, the *host* is the program that uses a binding, including its interpreter or event
-//! loop. The *API table* is the description of all operations in the [`api`] module.
+//! loop. The *API table* is the description of all operations in the [`table`] module.
 
 pub mod api;
 pub mod app;
@@ -24,12 +24,14 @@ pub mod jobs;
 mod liveness;
 mod log;
 mod op;
+mod operations;
 mod options;
 pub mod outbox;
 mod recipe;
 pub mod runtime;
 mod server;
 mod slot;
+pub mod table;
 pub mod template;
 mod value;
 mod waker;

@@ -6,7 +6,7 @@ use pinfold_client::internal::WatcherId;
 use crate::Error;
 use crate::argument::{Argument, RecipeCall};
 
-/// An operation and its arguments. See [`crate::api`] for the available operations and their
+/// An operation and its arguments. See [`crate::table`] for the available operations and their
 /// defaults.
 #[derive(Debug, Clone)]
 pub enum Op {
@@ -61,7 +61,7 @@ impl Op {
     pub(crate) fn is_single_request(&self) -> bool {
         match self {
             Op::Session(_) | Op::Watch(..) => true,
-            Op::Recipe(call) => call.operation().name == "hold_write",
+            Op::Recipe(call) => call.operation().is_single_request,
         }
     }
 

@@ -7,7 +7,7 @@ use pinfold_client::{
 
 use crate::Error;
 
-/// The result of a successful operation. See [`crate::api`] for the meaning of each record.
+/// The result of a successful operation. See [`crate::table`] for the meaning of each record.
 #[derive(Debug, Clone, PartialEq)]
 #[allow(missing_docs)] // The API table documents the fields.
 pub enum Value {

@@ -4,8 +4,9 @@
 use bytes::Bytes;
 use napi::ValueType;
 use napi::bindgen_prelude::{BigInt, BufferSlice, ClassInstance, FromNapiValue, Unknown};
-use pinfold_glue::api::{API, Arg, Kind};
+use pinfold_glue::api::{Arg, Kind};
 use pinfold_glue::enumeration::create_mode;
+use pinfold_glue::table::API;
 use pinfold_glue::{Acl, Argument, Error, Id, MultiOp, ReadOp};
 
 use crate::client::NativeClient;
@@ -116,7 +117,7 @@ pub(crate) fn convert_arguments(
     name: &str,
     values: Vec<Unknown<'_>>,
 ) -> napi::Result<Result<Vec<Argument>, Error>> {
-    let args = API.recipe(name).map(|(_, operation)| operation.args).unwrap_or_default();
+    let args = API.entry(name).map(|entry| entry.args).unwrap_or_default();
     let mut list = Vec::with_capacity(values.len());
     for (value, arg) in values.into_iter().zip(args) {
         list.push(convert_argument(arg, value)?);

@@ -37,7 +37,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 /// Returns the API table that this module was built with, as JSON.
 #[napi]
 pub fn api() -> String {
-    pinfold_glue::api::json()
+    pinfold_glue::table::json()
 }
 
 /// Returns a new unique ID for a worker or master.

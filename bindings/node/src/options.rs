@@ -3,7 +3,7 @@
 use napi::ValueType;
 use napi::bindgen_prelude::{Either, Object, Unknown};
 use napi_derive::napi;
-use pinfold_glue::api::API;
+use pinfold_glue::table::API;
 use pinfold_glue::{Error, Options};
 
 use crate::argument::convert_argument;

@@ -76,7 +76,7 @@ fn _native(module: &Bound<'_, PyModule>) -> PyResult<()> {
 /// Returns the API table that this module was built with, as JSON.
 #[pyfunction]
 fn api_json() -> String {
-    pinfold_glue::api::json()
+    pinfold_glue::table::json()
 }
 
 /// Checks a task's metadata as a submission does.

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use pinfold_glue::Log;
-use pinfold_glue::api::API;
 use pinfold_glue::enumeration::name_of;
+use pinfold_glue::table::API;
 use pyo3::prelude::*;
 
 /// Returns the process-wide log with all levels enabled. Python filters the records itself, because

@@ -1,6 +1,6 @@
 //! The Python class `Op`, which represents an operation that is ready to be submitted.
 
-use pinfold_glue::api::API;
+use pinfold_glue::table::API;
 use pinfold_glue::{self as glue, Request, enumeration};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
@@ -169,6 +169,6 @@ impl Op {
 }
 
 fn recipe_arguments(name: &str, values: &Bound<'_, PyTuple>) -> PyResult<Vec<glue::Argument>> {
-    let args = API.recipe(name).map(|(_, operation)| operation.args).unwrap_or_default();
+    let args = API.entry(name).map(|entry| entry.args).unwrap_or_default();
     argument::convert_arguments(args, values)
 }

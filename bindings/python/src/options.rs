@@ -1,7 +1,8 @@
 //! Converts client options, which Python passes as a dictionary with the names of the API table.
 
 use bytes::Bytes;
-use pinfold_glue::api::{API, Arg, Default, Kind};
+use pinfold_glue::api::{Arg, Default, Kind};
+use pinfold_glue::table::API;
 use pinfold_glue::{Argument, Options};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;

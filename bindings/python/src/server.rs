@@ -1,6 +1,6 @@
 //! The Python wrapper for the embedded server.
 
-use pinfold_glue::api::API;
+use pinfold_glue::table::API;
 use pinfold_glue::{Server as Inner, ServerOptions};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;

@@ -1,6 +1,6 @@
 //! Decodes the requests that a master sends to an application's custom assignment strategy.
 
-use pinfold_glue::api::API;
+use pinfold_glue::table::API;
 use serde_json::Value as Json;
 
 use crate::Value;

@@ -1,6 +1,6 @@
 //! Decodes client and server options, which Kotlin passes in the order given by the API table.
 
-use pinfold_glue::api::API;
+use pinfold_glue::table::API;
 use pinfold_glue::{Error, Options, ServerOptions};
 
 use crate::Value;

@@ -1,6 +1,6 @@
 //! Builds operations from their names in the API table.
 
-use pinfold_glue::api::API;
+use pinfold_glue::table::API;
 use pinfold_glue::{Argument, Error, Op, Request, enumeration};
 
 use crate::Value;
@@ -9,7 +9,7 @@ use crate::argument::Arguments;
 /// Builds the operation `name` from arguments in the order given by the API table.
 pub(crate) fn operation(name: &str, values: Vec<Value>) -> Result<Op, Error> {
     let mut cursor = Arguments::new(values);
-    let Some((_, operation)) = API.recipe(name) else {
+    let Some(operation) = API.entry(name) else {
         return request(name, &mut cursor).map(Op::from);
     };
     let arguments = operation.args.iter().map(|arg| cursor.argument(arg));

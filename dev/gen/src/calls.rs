@@ -3,19 +3,22 @@
 //! The prose is in the templates `calls/*.md.in`. The rest comes from the API table.
 
 mod defaults;
-mod names;
+pub(crate) mod names;
 
 use std::path::PathBuf;
 
-use pinfold_glue::api::{API, Arg, Default, Kind, Operation, Recipe, RecordType};
+use pinfold_glue::api::{Arg, Default, Kind, Operation, RecordType};
+use pinfold_glue::table::{API, Entry, Recipe};
 
+use self::names::Names;
 use crate::Outputs;
 
 const CLIENT: &str = include_str!("calls/client.md.in");
 const RECIPES: &str = include_str!("calls/recipes.md.in");
 
 pub(super) fn outputs() -> Outputs {
-    let client_call = |call: &Operation| section(call.name, call, &format!("client_{}", call.name));
+    let client_call =
+        |call: &Operation| section(call.name, call, &Names::of_session_operation(call.name));
     let client = CLIENT
         .replace("{options}\n", &API.options.iter().map(option_row).collect::<String>())
         .replace("{calls}\n", &API.operations.iter().map(client_call).collect::<String>())
@@ -41,17 +44,19 @@ fn index_item(recipe: &Recipe) -> String {
 }
 
 fn recipe_section(recipe: &Recipe) -> String {
-    let entry = |call: &Operation| section(&names::heading(call.name), call, call.name);
+    let entry = |entry: &Entry| {
+        let names = Names::of_entry(recipe, entry);
+        section(&names.heading(entry), entry, &names)
+    };
     let calls: String = recipe.operations.iter().map(entry).collect();
     format!("\n## {}\n{calls}", title(recipe))
 }
 
-/// Describes `call`, whose C function is `pinfold_{function}`.
-fn section(heading: &str, call: &Operation, function: &str) -> String {
-    let Operation { doc, errors, .. } = call;
-    let mut text = format!("\n### {heading}\n\n{}\n\n{doc}\n", names::in_each_language(function));
+fn section(heading: &str, call: &Operation, names: &Names) -> String {
+    let errors = call.errors;
+    let mut text = format!("\n### {heading}\n\n{}\n\n{}\n", names.line(), call.doc());
 
-    let arguments = argument_list(call, function);
+    let arguments = argument_list(call, &names.c);
     if !arguments.is_empty() {
         text += &format!("\n{arguments}");
     }
@@ -125,10 +130,10 @@ fn default(arg: &Arg) -> String {
 /// Returns the documentation of `arg`, followed by its values if it is an enumeration.
 fn effect(arg: &Arg) -> String {
     let Some(enumeration) = arg.kind.enumeration() else {
-        return arg.doc.to_owned();
+        return arg.doc();
     };
     let values: Vec<&str> = API.variants(enumeration).iter().map(|variant| variant.name).collect();
-    format!("{} Values: `{}`.", arg.doc, values.join("`, `"))
+    format!("{} Values: `{}`.", arg.doc(), values.join("`, `"))
 }
 
 fn field_rows(name: &str) -> String {

@@ -5,7 +5,8 @@
 use std::path::PathBuf;
 
 use pinfold_glue::Outcome;
-use pinfold_glue::api::{API, ErrorCode};
+use pinfold_glue::api::ErrorCode;
+use pinfold_glue::table::API;
 
 use crate::Outputs;
 

@@ -7,7 +7,8 @@ mod records;
 use std::fmt::Write;
 use std::path::Path;
 
-use pinfold_glue::api::{API, Arg, Default, Enum, Kind, OWNERSHIP};
+use pinfold_glue::api::{Arg, Default, Enum, Kind, OWNERSHIP, opt};
+use pinfold_glue::table::API;
 
 use crate::Outputs;
 
@@ -145,15 +146,15 @@ fn enumeration(out: &mut String, entry: &Enum) {
 }
 
 /// The last of the client's options, which the API table does not describe.
-static FROM_ENV: Arg = Arg {
-    name: "from_env",
-    kind: Kind::Bool,
-    default: Some(Default::Bool(false)),
-    doc: "Whether environment variables fill in the hosts and the options that are null or empty: \
-          `PINFOLD_HOSTS`, `PINFOLD_AUTH`, `PINFOLD_DEFAULT_ACL`, `PINFOLD_TLS_*` and \
-          `PINFOLD_SASL_*`. The client then always renews its session, and the default for the \
-          hosts is `127.0.0.1:2181`.",
-};
+static FROM_ENV: Arg = opt(
+    "from_env",
+    Kind::Bool,
+    Default::Bool(false),
+    "Whether environment variables fill in the hosts and the options that are null or empty: \
+     `PINFOLD_HOSTS`, `PINFOLD_AUTH`, `PINFOLD_DEFAULT_ACL`, `PINFOLD_TLS_*` and \
+     `PINFOLD_SASL_*`. The client then always renews its session, and the default for the \
+     hosts is `127.0.0.1:2181`.",
+);
 
 fn options(out: &mut String) {
     // The `host_silence_ms` option detects when user code blocks the inbox. Kotlin does not need
@@ -178,7 +179,7 @@ fn options_class<'a>(
     let optional = args.filter(|arg| arg.default.is_some());
     for arg in optional.clone() {
         let parameter = KotlinParameter::of(arg);
-        doc(out, "    ", arg.doc);
+        doc(out, "    ", &arg.doc());
         let _ = writeln!(
             out,
             "    public var {}: {} = {}\n",

@@ -13,7 +13,8 @@ mod vocabulary;
 use std::fmt::Write;
 use std::path::Path;
 
-use pinfold_glue::api::{API, Arg, Default, Kind};
+use pinfold_glue::api::{Arg, Default, Kind};
+use pinfold_glue::table::API;
 
 use self::template::Flavour;
 use self::types::argument_type;

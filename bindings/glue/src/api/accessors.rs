@@ -90,7 +90,7 @@ static RECIPE_EVENT: &[Accessor] = &[
 #[cfg(test)]
 mod tests {
     use super::accessors_of;
-    use crate::api::API;
+    use crate::table::API;
 
     #[test]
     fn accessors_name_existing_fields_and_kinds() {

@@ -6,7 +6,7 @@ const fn variant(name: &'static str, value: i32, doc: &'static str) -> Variant {
     Variant { name, value, doc }
 }
 
-pub(super) static ENUMS: &[Enum] = &[
+pub(crate) static ENUMS: &[Enum] = &[
     Enum {
         name: "create_mode",
         doc: "The lifetime of a new znode, and whether it is sequential.",

@@ -43,7 +43,7 @@ const fn error(code: i32, name: &'static str, doc: &'static str, retry: &'static
     ErrorCode { code, name, doc, retry, other_outcomes: &[] }
 }
 
-pub(super) static ERRORS: &[ErrorCode] = &[
+pub(crate) static ERRORS: &[ErrorCode] = &[
     error(
         -1,
         "SYSTEM_ERROR",

@@ -1,9 +1,9 @@
 //! The options of the client and the embedded server, with their defaults and documentation.
 
-use super::operations::{arg, opt};
 use super::{Arg, Default, Kind};
+use super::{arg, opt};
 
-pub(super) static OPTIONS: &[Arg] = &[
+pub(crate) static OPTIONS: &[Arg] = &[
     arg(
         "hosts",
         Kind::Text,
@@ -136,7 +136,7 @@ pub(super) static OPTIONS: &[Arg] = &[
     ),
 ];
 
-pub(super) static SERVER_OPTIONS: &[Arg] = &[
+pub(crate) static SERVER_OPTIONS: &[Arg] = &[
     opt(
         "listen",
         Kind::Text,

@@ -3,7 +3,17 @@
 use super::{FieldType, Kind, RecordType};
 
 const fn field(name: &'static str, kind: Kind, doc: &'static str) -> FieldType {
-    FieldType { name, kind, doc }
+    FieldType { name, kind, doc, choices: &[], enumeration: None }
+}
+
+impl FieldType {
+    const fn one_of(self, choices: &'static [&'static str]) -> FieldType {
+        FieldType { choices, ..self }
+    }
+
+    const fn of_enum(self, name: &'static str) -> FieldType {
+        FieldType { enumeration: Some(name), ..self }
+    }
 }
 
 /// The result of `partitioner_next_item`. It is private to the bindings, so only the positions of
@@ -20,7 +30,7 @@ pub static OWNERSHIP: RecordType = RecordType {
     ],
 };
 
-pub(super) static RECORDS: &[RecordType] = &[
+pub(crate) static RECORDS: &[RecordType] = &[
     RecordType {
         name: "stat",
         doc: "The metadata of a znode.",
@@ -140,7 +150,8 @@ pub(super) static RECORDS: &[RecordType] = &[
         name: "watch_event",
         doc: "An event delivered by a watch.",
         fields: &[
-            field("kind", Kind::I32, "The type of change, as an `event_kind` value."),
+            field("kind", Kind::I32, "The type of change, as an `event_kind` value.")
+                .of_enum("event_kind"),
             field("path", Kind::Path, "The path of the znode that changed."),
             field(
                 "zxid",
@@ -325,7 +336,8 @@ pub(super) static RECORDS: &[RecordType] = &[
                 "state",
                 Kind::Text,
                 "The state of the job, one of `waiting`, `assigned`, `done` or `dead`.",
-            ),
+            )
+            .one_of(&["waiting", "assigned", "done", "dead"]),
             field(
                 "attempt",
                 Kind::U32,
@@ -344,7 +356,8 @@ pub(super) static RECORDS: &[RecordType] = &[
                 "The reason why the job became a dead letter or its previous attempt failed, one \
                  of `failed`, `vanished`, `deadline`, `cancelled` or `unreadable`. Empty if no \
                  attempt has failed.",
-            ),
+            )
+            .one_of(&["failed", "vanished", "deadline", "cancelled", "unreadable", ""]),
             field("reason", Kind::Text, "A human-readable description of the failure."),
             field(
                 "waits_for",
@@ -454,7 +467,8 @@ pub(super) static RECORDS: &[RecordType] = &[
                 Kind::Text,
                 "The reason why the job became a dead letter, one of `failed`, `vanished`, \
                  `deadline`, `cancelled` or `unreadable`.",
-            ),
+            )
+            .one_of(&["failed", "vanished", "deadline", "cancelled", "unreadable"]),
             field("reason", Kind::Text, "A human-readable description of the failure."),
             field(
                 "ended_ms",
@@ -496,7 +510,8 @@ pub(super) static RECORDS: &[RecordType] = &[
                 "missed",
                 Kind::Text,
                 "The policy for missed runs, as the name of a `missed_times` value.",
-            ),
+            )
+            .of_enum("missed_times"),
             field("is_paused", Kind::Bool, "Whether the schedule is paused."),
             field(
                 "last_ms",
@@ -553,7 +568,8 @@ pub(super) static RECORDS: &[RecordType] = &[
         doc: "An event emitted by a running recipe. Fields that do not apply to the event's kind \
               are empty, null or 0.",
         fields: &[
-            field("kind", Kind::I32, "The type of the event, as a `recipe_event_kind` value."),
+            field("kind", Kind::I32, "The type of the event, as a `recipe_event_kind` value.")
+                .of_enum("recipe_event_kind"),
             field("task", Kind::Text, "The ID of the job."),
             field("worker", Kind::Text, "The ID of the worker or group member."),
             field(

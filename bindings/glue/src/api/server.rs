@@ -1,7 +1,7 @@
 //! Fault injection operations that tests can apply to an embedded server.
 
-use super::operations::{arg, opt};
-use super::{Arg, Default, Kind, Operation, Ordering};
+use super::{Arg, Default, Kind, Operation};
+use super::{arg, opt};
 
 const SESSION_ID: Arg = opt(
     "session_id",
@@ -17,10 +17,10 @@ const fn operation(
     args: &'static [Arg],
     errors: &'static [&'static str],
 ) -> Operation {
-    Operation { name, doc, args, result: "done", errors, ordering: Ordering::Plain }
+    Operation { name, doc, args, result: "done", errors }
 }
 
-pub(super) static SERVER_OPERATIONS: &[Operation] = &[
+pub(crate) static SERVER_OPERATIONS: &[Operation] = &[
     operation(
         "expire_session",
         "Expires a session as if its client had timed out. The session's ephemeral znodes are \

@@ -32,7 +32,7 @@ fn effect(given: &[(&str, Argument)]) -> Result<String, Error> {
 
 #[test]
 fn defaults_match_the_api_table() {
-    for arg in API.options {
+    for arg in OPTIONS {
         let default = match arg.default {
             Some(DefaultValue::Number(number)) => number.into(),
             Some(DefaultValue::Bool(flag)) => flag.into(),
@@ -44,7 +44,7 @@ fn defaults_match_the_api_table() {
 
 #[test]
 fn every_option_of_the_api_table_has_an_effect() {
-    for arg in API.options {
+    for arg in OPTIONS {
         let value = match arg.kind {
             Kind::Text => "x".into(),
             Kind::Bool => (!matches!(arg.default, Some(DefaultValue::Bool(true)))).into(),

@@ -16,9 +16,10 @@ use serde_json::Value as Json;
 use subscription::{Source, Subscription, progress_event};
 
 use super::{Recipes, not_implemented};
-use crate::api::{API, Kind};
+use crate::api::Kind;
 use crate::argument::{RecipeCall, retention_period, task_id};
 use crate::error::code;
+use crate::table::API;
 use crate::value::{Field, Record};
 use crate::{Error, Value};
 
@@ -281,7 +282,7 @@ mod tests {
     #[test]
     fn the_key_option_applies_only_to_a_batch_of_one() {
         let batch_with_key = |count: usize, key: &str| {
-            let (_, submit) = API.recipe("task_queue_submit_many").unwrap();
+            let submit = API.entry("task_queue_submit_many").unwrap();
             let payloads = vec![Bytes::new(); count];
             let arguments = submit.args.iter().map(|arg| match arg.name {
                 "root" => "/queue".into(),
@@ -300,7 +301,7 @@ mod tests {
     #[test]
     fn every_option_of_the_table_reaches_the_core() {
         assert_eq!(options_from(Vec::new()), TaskOptions::new(), "the defaults differ");
-        let (_, submit) = API.recipe("task_queue_submit").unwrap();
+        let submit = API.entry("task_queue_submit").unwrap();
         for (index, arg) in submit.args[2..].iter().enumerate() {
             let mut values = vec![Argument::Absent; index];
             values.push(match arg.kind {

@@ -8,11 +8,11 @@ use pinfold_server::embedded::{self, Link};
 use pinfold_system::internal::{ignore_poison, lock};
 
 use super::ServerOptions;
-use crate::api::API;
 use crate::argument::validate_arguments;
 use crate::error::code;
 use crate::fork::Owner;
 use crate::runtime::{on_live_thread, signal_pipe};
+use crate::table::API;
 use crate::{Argument, Error, log};
 
 /// A running embedded server. The server stops when this value is dropped.

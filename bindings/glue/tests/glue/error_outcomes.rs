@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use pinfold_glue::api::API;
+use pinfold_glue::table::API;
 use pinfold_glue::{Argument, Client, Error, Op, Options, Outcome, Request, Server, ServerOptions};
 
 const LONG: Option<Duration> = Some(Duration::from_secs(30));

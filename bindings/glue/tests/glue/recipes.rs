@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use pinfold_glue::api::API;
+use pinfold_glue::table::API;
 use pinfold_glue::{
     Acl, Argument, Client, Error, Field, Item, MultiOp, Op, Options, Outcome, RecipeEvent,
     RecipeEventKind, Request, Server, ServerOptions, Value,
@@ -100,7 +100,7 @@ fn elapsed_wait_returns_null_or_timeout_as_configured() {
 fn every_recipe_operation_is_implemented() {
     let server = Server::start(ServerOptions::default()).unwrap();
     let client = open(&server);
-    for operation in API.recipes.iter().flat_map(|recipe| recipe.operations) {
+    for operation in API.entries() {
         // Pass invalid paths and unknown handles, so that each implementation fails quickly.
         let invalid = |arg: &pinfold_glue::api::Arg| match arg.default {
             Some(_) => Argument::Absent,
@@ -226,7 +226,7 @@ fn task_keeps_its_attempt_if_the_host_hangs_right_after_the_start() {
     start(&other, "master_start", "m").unwrap();
     start(&hung, "worker_start", "hung").unwrap();
     hung.drain(usize::MAX);
-    let (_, submit) = API.recipe("task_queue_submit").unwrap();
+    let submit = API.entry("task_queue_submit").unwrap();
     let arguments = submit.args.iter().map(|arg| match arg.name {
         "root" => "/app".into(),
         "payload" => Bytes::new().into(),

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use pinfold_glue::api::API;
+use pinfold_glue::table::API;
 use pinfold_glue::{
     Acl, Argument, Client, CreateMode, Item, Options, Request, Server, ServerOptions, SessionState,
     Value,

@@ -2,7 +2,8 @@
 
 use std::fmt::Write as _;
 
-use pinfold_glue::api::{API, Accessor, FieldType, Kind};
+use pinfold_glue::api::{Accessor, FieldType, Kind};
+use pinfold_glue::table::API;
 
 use super::comment::doc;
 use super::rust::{GENERATED_NOTICE, formatted, generated_path};

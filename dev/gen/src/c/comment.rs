@@ -2,7 +2,8 @@
 
 use std::fmt::Write as _;
 
-use pinfold_glue::api::{API, Arg, FieldType, Kind, NULL_ON_TIMEOUT, Operation, RecordType};
+use pinfold_glue::api::{Arg, FieldType, Kind, Operation, RecordType};
+use pinfold_glue::table::API;
 
 /// The maximum width of a comment line, not counting the `///` marker.
 pub(super) const WIDTH: usize = 96;
@@ -31,8 +32,9 @@ pub(super) fn doc_within(out: &mut String, text: &str, width: usize) {
 /// Returns the description of `operation`, adapted to C.
 pub(super) fn description(operation: &Operation) -> String {
     // The C library reports an elapsed `wait_ms` as an error. See `Op::with_late_as_error`.
-    let fails = "Fails with `TIMEOUT` if `wait_ms` elapses first.";
-    with_c_error_names(&operation.doc.replace(NULL_ON_TIMEOUT, fails))
+    let timeout =
+        if operation.waits() { " Fails with `TIMEOUT` if `wait_ms` elapses first." } else { "" };
+    with_c_error_names(&(operation.doc_in(&[]) + timeout))
 }
 
 /// Adds the `PINFOLD_ERR_` prefix to every error name that `text` mentions in backticks.
@@ -46,7 +48,7 @@ pub(super) fn with_c_error_names(text: &str) -> String {
 pub(super) fn argument(out: &mut String, name: &str, arg: &Arg, note: &str) {
     let values = arg.kind.enumeration();
     let values = values.map(|name| format!(" Takes a `PINFOLD_{}_*` value.", name.to_uppercase()));
-    let text = arg.doc.replace("-1 matches any", "`PINFOLD_ANY_VERSION` matches any");
+    let text = arg.doc_in(&[("any_version", "`PINFOLD_ANY_VERSION`")]);
     doc(out, &format!("- `{name}`: {text}{}{note}", values.unwrap_or_default()));
 }
 
@@ -93,8 +95,7 @@ pub(super) fn reply_doc(operation: &Operation) -> String {
         [rest @ .., last] => format!("Read the result with {} and {last}.", rest.join(", ")),
     };
     // An operation with `wait_ms` fails instead of returning null. See `Op::with_late_as_error`.
-    let has_wait = operation.args.iter().any(|arg| arg.name == "wait_ms");
-    if !operation.result.starts_with("nullable_") || has_wait {
+    if !operation.result.starts_with("nullable_") || operation.waits() {
         return text;
     }
     let has = |name: &&str| accessors.iter().any(|accessor| accessor.name == *name);

@@ -2,7 +2,8 @@
 
 use std::fmt::Write as _;
 
-use pinfold_glue::api::{API, Operation};
+use pinfold_glue::api::Operation;
+use pinfold_glue::table::API;
 
 use super::comment::{argument, description, doc};
 use super::rust::{GENERATED_NOTICE, formatted, generated_path};

@@ -6,7 +6,8 @@
 use std::fmt::Write;
 use std::path::PathBuf;
 
-use pinfold_glue::api::{API, Enum};
+use pinfold_glue::api::Enum;
+use pinfold_glue::table::API;
 use xtask::build::workspace;
 
 use super::sections;

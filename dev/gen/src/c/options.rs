@@ -2,7 +2,8 @@
 
 use std::fmt::Write as _;
 
-use pinfold_glue::api::{API, Arg, Default, Kind};
+use pinfold_glue::api::{Arg, Default, Kind};
+use pinfold_glue::table::API;
 
 use super::comment::{WIDTH, doc, doc_within, null_note, with_c_error_names};
 use super::rust::{GENERATED_NOTICE, formatted, generated_path};
@@ -199,7 +200,7 @@ impl Fields {
     /// option could lie within the size that an older program reports, and be read uninitialized.
     fn option(&mut self, arg: &Arg, note: &str, is_padded: bool) {
         let name = arg.name;
-        let doc = with_c_error_names(arg.doc) + note;
+        let doc = with_c_error_names(&arg.doc()) + note;
         match arg.kind {
             Kind::Text => self.zero(name, "*const c_char", &doc),
             Kind::TextList | Kind::Properties | Kind::AclList => {

@@ -2,7 +2,8 @@
 
 use std::path::PathBuf;
 
-use pinfold_glue::api::{API, Arg, Kind, Operation, OptionSet, Recipe};
+use pinfold_glue::api::{Arg, Kind, Operation, OptionSet};
+use pinfold_glue::table::{API, Entry, Recipe};
 
 use super::comment::{argument, common_items, description, doc, null_note, reply_doc};
 use super::function::{Function, module};
@@ -53,7 +54,7 @@ pub(super) fn arguments(operation: &Operation) -> &'static [Arg] {
 /// Most operations map to one function. An operation maps to two functions if its last argument is
 /// one of [`LATER_ARGUMENTS`]. One function takes that argument and the other omits it, because C
 /// has no default arguments.
-fn functions(operation: &Operation) -> Vec<Function> {
+fn functions(operation: &Entry) -> Vec<Function> {
     let name = operation.name;
     let args = arguments(operation);
     let full_name = full_function_name(operation);
@@ -76,7 +77,7 @@ pub(super) fn full_function_name(operation: &Operation) -> String {
 }
 
 /// Builds a C function that takes `args`, which must be a prefix of the operation's arguments.
-fn function(operation: &Operation, name: &str, args: &'static [Arg]) -> Function {
+fn function(operation: &Entry, name: &str, args: &'static [Arg]) -> Function {
     let (own, set) = split(args);
     let mut parameters: String = own.iter().map(parameter).collect();
     if let Some(set) = set {
@@ -101,7 +102,7 @@ fn function(operation: &Operation, name: &str, args: &'static [Arg]) -> Function
     let armed = match operation_name {
         "worker_start" => "Armed::worker(listener)",
         _ if emits_events(operation) => "Armed::recipe(listener)",
-        _ if ends_recipe(operation) => "Armed::Ending(recipe)",
+        _ if operation.ends_handle => "Armed::Ending(recipe)",
         _ => "Armed::Nothing",
     };
     Function {
@@ -112,7 +113,7 @@ fn function(operation: &Operation, name: &str, args: &'static [Arg]) -> Function
         parameters,
         armed,
         prelude,
-        blocking_prelude: if drains(operation) { "may_drain(client)?;" } else { "" },
+        blocking_prelude: if operation.drains { "may_drain(client)?;" } else { "" },
         op,
     }
 }
@@ -140,25 +141,6 @@ pub(super) fn emits_events(operation: &Operation) -> bool {
         || record.is_some_and(|record| record.fields.iter().any(|field| field.kind == Kind::Recipe))
 }
 
-/// Returns `true` if `operation` returns a handle that is useless without a listener.
-pub(super) fn requires_listener(operation: &Operation) -> bool {
-    const NAMES: &[&str] = &[
-        "election_observe",
-        "group_watch",
-        "task_queue_progress",
-        "task_queue_results",
-        "worker_start",
-    ];
-    NAMES.contains(&operation.name)
-}
-
-/// Returns `true` if `operation` ends the recipe whose handle it takes.
-fn ends_recipe(operation: &Operation) -> bool {
-    const OTHERS: &[&str] =
-        &["claim_complete", "claim_fail", "locking_queue_complete", "worker_drain"];
-    OTHERS.contains(&operation.name) || super::wrapper::is_called_by_destructor(operation)
-}
-
 /// Returns the statement that fails an attempt whose result is too large to be copied.
 fn result_check(operation: &Operation) -> String {
     let (fail, arguments) = match operation.name {
@@ -174,20 +156,15 @@ fn result_check(operation: &Operation) -> String {
     )
 }
 
-/// Returns `true` if `operation` waits for running tasks to finish.
-fn drains(operation: &Operation) -> bool {
-    ["task_queue_drain", "task_queue_drain_worker", "worker_drain"].contains(&operation.name)
-}
-
 /// Returns the statement that rejects a NULL listener, or an empty string if NULL is allowed.
-fn listener_check(operation: &Operation) -> String {
+fn listener_check(operation: &Entry) -> String {
     let check = |arg: &Arg| {
         let variants = API.variants(arg.kind.enumeration()?);
         let own = variants.iter().find(|variant| variant.name == "own")?;
         Some(format!("if {} == {} {{ check_listener(listener)?; }}", arg.name, own.value))
     };
     match operation.name {
-        _ if requires_listener(operation) => "check_listener(listener)?;".to_owned(),
+        _ if operation.needs_listener => "check_listener(listener)?;".to_owned(),
         // With the `own` strategy, the master emits an event to ask the application for each
         // assignment. That strategy therefore requires a listener.
         "master_start" => operation.args.iter().find_map(check).unwrap_or_default(),
@@ -195,7 +172,7 @@ fn listener_check(operation: &Operation) -> String {
     }
 }
 
-fn comment(operation: &Operation, own: &[Arg], set: Option<&OptionSet>) -> String {
+fn comment(operation: &Entry, own: &[Arg], set: Option<&OptionSet>) -> String {
     let mut text = String::new();
     doc(&mut text, &description(operation));
     text.push_str("///\n");
@@ -212,7 +189,7 @@ fn comment(operation: &Operation, own: &[Arg], set: Option<&OptionSet>) -> Strin
     }
     if emits_events(operation) {
         let note = match operation.name {
-            _ if requires_listener(operation) => " Must not be NULL.",
+            _ if operation.needs_listener => " Must not be NULL.",
             "master_start" => " May be NULL unless the strategy is `own`.",
             _ => " May be NULL.",
         };
@@ -221,7 +198,7 @@ fn comment(operation: &Operation, own: &[Arg], set: Option<&OptionSet>) -> Strin
     }
     let deadlock = "`PINFOLD_ERR_WOULD_DEADLOCK` if called from a callback of a client that runs a \
                     worker";
-    let extra_errors = if drains(operation) { vec![deadlock.to_owned()] } else { Vec::new() };
+    let extra_errors = if operation.drains { vec![deadlock.to_owned()] } else { Vec::new() };
     common_items(&mut text, operation, &extra_errors);
     text
 }

@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use pinfold_glue::api::API;
+use pinfold_glue::table::API;
 use xtask::build::workspace;
 
 use super::{recipes, rust, session};

@@ -1,6 +1,7 @@
 //! Generates the C functions for operations on znodes, watches and the session.
 
-use pinfold_glue::api::{API, Arg, Kind, Operation};
+use pinfold_glue::api::{Arg, Kind, Operation};
+use pinfold_glue::table::API;
 
 use super::comment::{argument, common_items, description, doc, null_note, reply_doc};
 use super::function::{Function, module};

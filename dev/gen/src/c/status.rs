@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use pinfold_glue::api::API;
+use pinfold_glue::table::API;
 
 use super::rust::{GENERATED_NOTICE, formatted, generated_path};
 use crate::Outputs;

@@ -11,9 +11,9 @@ mod records;
 use std::fmt::Write as _;
 use std::path::PathBuf;
 
-use pinfold_glue::api::{API, Default, Enum};
+use pinfold_glue::api::{Default, Enum};
+use pinfold_glue::table::API;
 
-pub(super) use self::calls::is_called_by_destructor;
 use crate::Outputs;
 
 const BASE: &str = include_str!("../../../../bindings/cpp/base.hpp.in");

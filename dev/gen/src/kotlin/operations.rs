@@ -5,7 +5,8 @@
 
 use std::fmt::Write;
 
-use pinfold_glue::api::{API, Arg, Kind, Operation, RecordType};
+use pinfold_glue::api::{Arg, Kind, Operation, RecordType};
+use pinfold_glue::table::API;
 
 use super::records::{class, converter_name};
 use super::{KotlinParameter, Reader, WIDTH, camel, doc, head};
@@ -79,7 +80,7 @@ fn server_operations(out: &mut String) {
 }
 
 pub(super) fn recipe_operations() -> String {
-    let all = API.recipes.iter().flat_map(|recipe| recipe.operations);
+    let all = API.entries();
     let records = API.records.iter().flat_map(|record| [class(record), converter_name(record)]);
     let enums = API.enums.iter().map(|entry| super::pascal(entry.name));
     let more = ["MultiOp", "MultiResult", "SubmitOptions"].map(str::to_owned);
@@ -103,7 +104,7 @@ pub(super) fn recipe_operations() -> String {
 /// Appends the KDoc comment for `operation`, including its `@param` and `@throws` tags.
 fn operation_doc(out: &mut String, operation: &Operation, args: &[&Arg]) {
     let mut text = String::new();
-    doc(&mut text, "    ", operation.doc);
+    doc(&mut text, "    ", &operation.doc());
     if args.is_empty() && operation.errors.is_empty() {
         out.push_str(&text);
         return;
@@ -119,10 +120,10 @@ fn operation_doc(out: &mut String, operation: &Operation, args: &[&Arg]) {
         };
         lines.map(bare).collect::<Vec<_>>()
     };
-    let mut lines = tag("", "", operation.doc);
+    let mut lines = tag("", "", &operation.doc());
     lines.push(String::new());
     for arg in args {
-        lines.extend(tag("@param", &KotlinParameter::of(arg).name, arg.doc));
+        lines.extend(tag("@param", &KotlinParameter::of(arg).name, &arg.doc()));
     }
     for name in operation.errors.iter().filter(|name| !super::is_argument_error(name)) {
         lines.push(format!("@throws {}", super::exception(name)));

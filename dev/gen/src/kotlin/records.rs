@@ -2,7 +2,8 @@
 
 use std::fmt::Write;
 
-use pinfold_glue::api::{API, FieldType, Kind, RecordType};
+use pinfold_glue::api::{FieldType, Kind, RecordType};
+use pinfold_glue::table::API;
 
 use super::{Reader, TIMES, camel, doc, kotlin_type, pascal};
 

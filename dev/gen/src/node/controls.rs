@@ -1,6 +1,7 @@
 //! Generates the fault injection methods of the embedded server.
 
-use pinfold_glue::api::{API, Kind};
+use pinfold_glue::api::Kind;
+use pinfold_glue::table::API;
 
 use super::syntax::{camel, comment, list, literal};
 
@@ -23,12 +24,12 @@ pub(super) fn source() -> String {
             let names = API.server_operations.iter().map(|other| other.name);
             names.fold(text.to_owned(), |text, name| text.replace(name, &camel(name)))
         };
-        let mut doc = vec![named(operation.doc)];
+        let mut doc = vec![named(&operation.doc())];
         let mut parameters = vec![];
         let mut values = vec![];
         for arg in operation.args {
             let name = camel(arg.name);
-            doc.push(format!("@param {name} {}", named(arg.doc)));
+            doc.push(format!("@param {name} {}", named(&arg.doc())));
             let default = arg.default.map(|default| format!(" = {}", literal(default)));
             let (kind, value) = match arg.kind {
                 Kind::U32 => ("number", format!("argument.uint32(\"{name}\", {name})")),

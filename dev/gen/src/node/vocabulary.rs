@@ -2,9 +2,8 @@
 
 use std::fmt::Write;
 
-use pinfold_glue::api::{
-    API, Arg, Default, Enum, FieldType, Kind, OWNERSHIP, OptionSet, RecordType,
-};
+use pinfold_glue::api::{Arg, Default, Enum, FieldType, Kind, OWNERSHIP, OptionSet, RecordType};
+use pinfold_glue::table::API;
 
 use super::syntax::{WIDTH, camel, doc, literal, pascal, wrapped};
 
@@ -105,7 +104,7 @@ fn options(out: &mut String, interface: &str, defaults: &str, summary: &str, arg
     doc(out, "", summary);
     let _ = writeln!(out, "export interface {interface} {{");
     for (arg, default) in optional() {
-        doc(out, "  ", &format!("{} Default: {}.", arg.doc, literal(default)));
+        doc(out, "  ", &format!("{} Default: {}.", arg.doc(), literal(default)));
         let null = if matches!(default, Default::Null) { " | null" } else { "" };
         let _ =
             writeln!(out, "  {}?: {}{null} | undefined;", camel(arg.name), option_type(arg.kind));
@@ -122,7 +121,7 @@ fn option_set(out: &mut String, set: &OptionSet) {
     doc(out, "", set.doc);
     let _ = writeln!(out, "export interface {} {{", pascal(set.name));
     for arg in set.options {
-        doc(out, "  ", &format!("{} Default: {}.", arg.doc, default_of(arg)));
+        doc(out, "  ", &format!("{} Default: {}.", arg.doc(), default_of(arg)));
         let kind = match arg.kind {
             Kind::I64 => "bigint | number",
             kind => option_type(kind),
@@ -197,14 +196,10 @@ fn record(out: &mut String, entry: &RecordType) {
     let _ = writeln!(out, "}}");
 }
 
-/// Returns a union type for a text field whose documentation contains "one of `a`, `b` or `c`."
-///
-/// The union includes the empty string if a later sentence contains the word "Empty".
+/// Returns a union type for a text field that has a fixed set of values.
 fn choices(field: &FieldType) -> Option<String> {
-    let (_, list) = field.doc.split_once("one of `").filter(|_| field.kind == Kind::Text)?;
-    let (list, rest) = list.split_once("`.")?;
-    let values = list.split('`').step_by(2).chain(rest.contains("Empty").then_some(""));
-    Some(values.map(|value| format!("\"{value}\"")).collect::<Vec<_>>().join(" | "))
+    let values: Vec<String> = field.choices.iter().map(|value| format!("\"{value}\"")).collect();
+    (!values.is_empty()).then(|| values.join(" | "))
 }
 
 /// Appends the field names of each record, which the package uses to decode recipe results.
@@ -268,8 +263,7 @@ fn list(out: &mut String, name: &str, texts: impl Iterator<Item = String>) {
 fn operations(out: &mut String) {
     let _ = writeln!(out, "\n/** @internal Every operation, with its arguments in call order. */");
     let _ = writeln!(out, "export const OPERATIONS: Record<string, readonly string[]> = {{");
-    let recipes = API.recipes.iter().flat_map(|recipe| recipe.operations);
-    for operation in API.operations.iter().chain(recipes) {
+    for operation in API.client_operations() {
         list(out, operation.name, operation.args.iter().map(|arg| arg.name.to_owned()));
     }
     let _ = writeln!(out, "}};");
@@ -325,18 +319,7 @@ fn upper(entry: &Enum) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{FieldType, Kind, choices, source};
-
-    #[test]
-    fn text_field_with_listed_values_gets_a_union_type() {
-        let field = |doc| FieldType { name: "state", kind: Kind::Text, doc };
-        let typed = |doc| choices(&field(doc));
-        let union = typed("The state, one of `here` or `there`.");
-        assert_eq!(union.as_deref(), Some(r#""here" | "there""#));
-        let or_empty = typed("The cause, one of `a`, `b` or `c`. Empty if unknown.");
-        assert_eq!(or_empty.as_deref(), Some(r#""a" | "b" | "c" | """#));
-        assert_eq!(typed("The ID of one of the workers."), None);
-    }
+    use super::source;
 
     #[test]
     fn generated_lines_fit_the_width_limit() {

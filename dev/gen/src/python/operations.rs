@@ -1,6 +1,7 @@
 //! Generates the base classes with the operations of a session and of an embedded server.
 
-use pinfold_glue::api::{API, Arg, Default, Operation};
+use pinfold_glue::api::{Arg, Default, Operation};
+use pinfold_glue::table::API;
 
 use super::function::{Function, submit};
 use super::prose;
@@ -125,5 +126,5 @@ fn parameter(arg: &Arg) -> String {
 }
 
 fn field(arg: &Arg) -> String {
-    format!(":param {}: {}", arg.name, prose::convert(arg.doc))
+    format!(":param {}: {}", arg.name, prose::argument(arg))
 }

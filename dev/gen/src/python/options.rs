@@ -2,7 +2,8 @@
 
 use std::fmt::Write;
 
-use pinfold_glue::api::{API, Arg, Default, Kind};
+use pinfold_glue::api::{Arg, Default, Kind};
+use pinfold_glue::table::API;
 
 use super::HEAD;
 use super::types::{argument_type, kind_name, literal, pascal};
@@ -143,8 +144,9 @@ fn task_options(out: &mut String) {
 }
 
 fn task_doc(arg: &Arg) -> String {
-    let doc = arg.doc.replace(", in milliseconds", "").replace("_ms`", "`").replace('`', "``");
-    let doc = doc.replace("0 means", "``None`` means").replace("With 0", "With ``None``");
+    let doc = arg.doc_in(&[("unit", ""), ("unset", "`None`")]);
+    // The names of other options also lose their unit.
+    let doc = doc.replace("_ms`", "`").replace('`', "``");
     match arg.default {
         Some(Default::Number(ms @ 1..)) if arg.name.ends_with("_ms") => {
             format!("{doc} The default is {} s.", ms as f64 / 1_000.0)

@@ -1,25 +1,32 @@
 //! Adapts the text of the API table to Python's names and to reStructuredText.
 
-use pinfold_glue::api::{API, NULL_ON_TIMEOUT, Operation};
+use pinfold_glue::api::text::Wording;
+use pinfold_glue::api::{Arg, Operation};
+use pinfold_glue::table::API;
 
 use super::types::class_of;
 
 /// The errors that any call can raise, which a method's docstring does not list.
 const GENERAL_ERRORS: &[&str] = &["CANCELLED", "CLOSED"];
 
+const NULL: (&str, &str) = ("null", "`None`");
+const FALSE: (&str, &str) = ("false", "`False`");
+
+/// The words for a recipe whose events come from an iterator.
+const ITERATOR: &Wording = &[NULL, FALSE, ("handle", "iterator"), ("emits", "yields")];
+
+/// The words for any other operation. A handle is an object whose class explains its events.
+const OBJECT: &Wording = &[NULL, FALSE, ("events", ""), ("validity", "")];
+
 /// Returns the paragraphs that describe `operation`. The first one is a single sentence.
-///
-/// The table describes a recipe's events as those of a handle. In Python, they come from an
-/// iterator. Other handles are objects whose classes explain a loss, so we omit those sentences.
 pub(super) fn paragraphs(operation: &Operation, is_iterator: bool) -> Vec<String> {
-    let mut text = operation.doc.trim_end_matches(NULL_ON_TIMEOUT).trim_end().to_owned();
-    if is_iterator {
-        text = text.replace("handle ", "iterator ").replace("emits", "yields");
-    }
-    let mut sentences = text.split_inclusive(". ").filter(|it| !it.contains(" handle "));
-    let summary = sentences.next().unwrap_or_default();
-    let details: String = sentences.collect();
-    [summary, &details].into_iter().filter(|text| !text.is_empty()).map(convert).collect()
+    let text = operation.doc_in(if is_iterator { ITERATOR } else { OBJECT });
+    text.splitn(2, ". ").map(|part| convert(part.trim_end_matches('.')) + ".").collect()
+}
+
+/// Returns the description of a parameter.
+pub(super) fn argument(arg: &Arg) -> String {
+    convert(&arg.doc_in(OBJECT))
 }
 
 /// Returns a `:raises` entry for each error that is specific to `operation`.
@@ -28,11 +35,11 @@ pub(super) fn raises(operation: &Operation) -> impl Iterator<Item = String> {
     errors.map(|error| format!(":raises {}:", class_of(error)))
 }
 
-/// Converts the names of errors to their classes, null to `None`, and the markup of code.
-pub(super) fn convert(text: &str) -> String {
-    let parts = text.trim_end().split('`').enumerate().map(|(index, part)| {
+/// Converts the names of errors to their classes, and the markup of code.
+fn convert(text: &str) -> String {
+    let parts = text.split('`').enumerate().map(|(index, part)| {
         if index % 2 == 0 {
-            part.replace(" null", " ``None``").replace("Returns false", "Returns ``False``")
+            part.to_owned()
         } else if API.errors.iter().any(|error| error.name == part) {
             format!(":class:`{}`", class_of(part))
         } else {

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Write;
 
-use pinfold_glue::api::{API, Arg, Default, Enum, ErrorCode, FieldType, Kind, RecordType};
+use pinfold_glue::api::{Arg, Default, Enum, ErrorCode, FieldType, Kind, RecordType};
+use pinfold_glue::table::API;
 
 use super::types::{class_of, kind_name, literal, pascal};
 use super::{HEAD, accessors};
@@ -47,7 +48,7 @@ pub(super) fn module() -> String {
     }
     let _ = writeln!(out, "]\n\nAPI_VERSION = \"{}\"\n", API.version);
     let mut known = Vec::new();
-    let recipes = API.recipes.iter().flat_map(|recipe| recipe.operations);
+    let recipes = API.entries();
     let numbers = recipes
         .flat_map(|operation| operation.args)
         .filter(|arg| matches!(arg.default, Some(Default::Number(_) | Default::Real(_))))
@@ -66,7 +67,7 @@ pub(super) fn module() -> String {
     for (name, options) in [("CLIENT", API.options), ("SERVER", API.server_options)] {
         let _ = writeln!(out, "{name}_OPTIONS: dict[str, str] = {{");
         for option in options {
-            let _ = writeln!(out, "    \"{}\": \"{}\",", option.name, option.doc);
+            let _ = writeln!(out, "    \"{}\": \"{}\",", option.name, option.doc());
         }
         out.push_str("}\n");
     }
@@ -85,14 +86,14 @@ pub(super) fn module() -> String {
 /// native module applies their defaults.
 pub(super) fn is_in_option_set(arg: &Arg) -> bool {
     let mut options = API.option_sets.iter().flat_map(|set| set.options);
-    options.any(|option| option.name == arg.name && option.doc == arg.doc)
+    options.any(|option| option.name == arg.name && option.doc() == arg.doc())
 }
 
 /// Returns `true` if all recipe operations use the same default for arguments with the name of
 /// `arg`.
 fn has_uniform_default(arg: &Arg) -> bool {
     let default = |arg: &Arg| arg.default.map(literal);
-    let recipes = API.recipes.iter().flat_map(|recipe| recipe.operations);
+    let recipes = API.entries();
     let mut args =
         recipes.flat_map(|operation| operation.args).filter(|other| !is_in_option_set(other));
     args.all(|other| other.name != arg.name || default(other) == default(arg))

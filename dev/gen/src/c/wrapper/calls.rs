@@ -5,7 +5,8 @@
 
 use std::fmt::Write as _;
 
-use pinfold_glue::api::{API, Arg, Kind, NULL_ON_TIMEOUT, Operation};
+use pinfold_glue::api::{Arg, Kind, Operation};
+use pinfold_glue::table::{API, Entry};
 
 use super::parameter::Parameter;
 use super::{comment, list};
@@ -19,8 +20,21 @@ struct Handle {
     doc: &'static str,
     /// The operations that return this type of handle.
     created_by: &'static [&'static str],
-    /// The operations that take the handle. The destructor calls the last one.
-    calls: &'static [&'static str],
+    /// The starts of the names of the operations that take the handle.
+    prefixes: &'static [&'static str],
+    /// The operation that the destructor calls.
+    end: &'static str,
+}
+
+impl Handle {
+    /// Returns the operations that take the handle, with the destructor's as the last one.
+    fn calls(&self) -> impl Iterator<Item = &'static Operation> {
+        let calls = self.prefixes.iter().flat_map(|prefix| {
+            API.client_operations().filter(move |operation| operation.name.starts_with(prefix))
+        });
+        let others = calls.filter(|call| is_for_handle(call) && call.name != self.end);
+        others.chain([find_operation(self.end)])
+    }
 }
 
 const HANDLES: &[Handle] = &[
@@ -28,96 +42,100 @@ const HANDLES: &[Handle] = &[
         name: "Hold",
         doc: "A lock or lease that this client holds.",
         created_by: &["lock_acquire", "read_write_lock_acquire", "semaphore_acquire"],
-        calls: &["hold_write", "hold_release"],
+        prefixes: &["hold_"],
+        end: "hold_release",
     },
     Handle {
         name: "Leadership",
         doc: "The leadership that this client holds in an election.",
         created_by: &["election_campaign", "election_next_term"],
-        calls: &["hold_write", "election_resign"],
+        prefixes: &["hold_write"],
+        end: "election_resign",
     },
     Handle {
         name: "Terms",
         doc: "A candidate that campaigns repeatedly, one term at a time.",
         created_by: &["election_terms"],
-        calls: &["election_next_term", "election_end_terms"],
+        prefixes: &["election_next_term"],
+        end: "election_end_terms",
     },
     Handle {
         name: "Observer",
         doc: "An observer that reports changes of the leader.",
         created_by: &["election_observe"],
-        calls: &["election_ignore"],
+        prefixes: &[],
+        end: "election_ignore",
     },
     Handle {
         name: "Round",
         doc: "A round of a double barrier that this client has entered.",
         created_by: &["double_barrier_enter"],
-        calls: &["double_barrier_leave"],
+        prefixes: &[],
+        end: "double_barrier_leave",
     },
     Handle {
         name: "Membership",
         doc: "This client's membership in a group.",
         created_by: &["group_join"],
-        calls: &["group_update", "group_leave"],
+        prefixes: &["group_update"],
+        end: "group_leave",
     },
     Handle {
         name: "Members",
         doc: "A watch on the members of a group.",
         created_by: &["group_watch"],
-        calls: &["group_ignore"],
+        prefixes: &[],
+        end: "group_ignore",
     },
     Handle {
         name: "Cache",
         doc: "A local copy of a znode or subtree.",
         created_by: &["cache_start"],
-        calls: &["cache_next", "cache_get", "cache_children", "cache_stop"],
+        prefixes: &["cache_"],
+        end: "cache_stop",
     },
     Handle {
         name: "PersistentNode",
         doc: "A recipe that recreates a znode whenever it disappears.",
         created_by: &["persistent_node_start"],
-        calls: &[
-            "persistent_node_kept",
-            "persistent_node_now",
-            "persistent_node_set",
-            "persistent_node_close",
-        ],
+        prefixes: &["persistent_node_"],
+        end: "persistent_node_close",
     },
     Handle {
         name: "Partitioner",
         doc: "A member of a group that divides a set of items among its members.",
         created_by: &["partitioner_start"],
-        calls: &[
-            "partitioner_held",
-            "partitioner_release",
-            "partitioner_write",
-            "partitioner_close",
-        ],
+        prefixes: &["partitioner_"],
+        end: "partitioner_close",
     },
     Handle {
         name: "Consumption",
         doc: "An item of a locking queue that this client has locked for processing.",
         created_by: &["locking_queue_consume"],
-        calls: &["locking_queue_complete", "hold_write", "hold_release"],
+        prefixes: &["locking_queue_", "hold_"],
+        end: "hold_release",
     },
     Handle {
         name: "Claim",
         doc: "A task that this client has claimed. Destroying an unsettled claim returns the task \
               to the queue, but fails the attempt if an exception is propagating.",
         created_by: &["task_queue_claim"],
-        calls: &["claim_complete", "claim_fail", "claim_progress", "claim_release"],
+        prefixes: &["claim_"],
+        end: "claim_release",
     },
     Handle {
         name: "Results",
         doc: "A watch on the results of a task queue or the progress of a task.",
         created_by: &["task_queue_results", "task_queue_progress"],
-        calls: &["task_queue_limit_events", "task_queue_ignore"],
+        prefixes: &["task_queue_"],
+        end: "task_queue_ignore",
     },
     Handle {
         name: "Master",
         doc: "A master, which is either the leader or a waiting candidate.",
         created_by: &["master_start"],
-        calls: &["master_assign", "master_stop"],
+        prefixes: &["master_"],
+        end: "master_stop",
     },
     Handle {
         name: "Worker",
@@ -125,23 +143,15 @@ const HANDLES: &[Handle] = &[
               tasks to the queue, and waits for the running handler. Pass the event's token with \
               each report, because a late report with the default of 0 can end a newer attempt.",
         created_by: &["worker_start"],
-        calls: &[
-            "worker_complete",
-            "worker_fail",
-            "worker_retry",
-            "worker_release",
-            "worker_progress",
-            "worker_pause",
-            "worker_resume",
-            "worker_drain",
-            "worker_stop",
-        ],
+        prefixes: &["worker_"],
+        end: "worker_stop",
     },
     Handle {
         name: "Watch",
         doc: "A persistent watch.",
         created_by: &["add_watch"],
-        calls: &["remove_watches"],
+        prefixes: &[],
+        end: "remove_watches",
     },
 ];
 
@@ -187,18 +197,9 @@ impl Target {
     }
 }
 
-fn all_operations() -> impl Iterator<Item = &'static Operation> {
-    API.operations.iter().chain(API.recipes.iter().flat_map(|recipe| recipe.operations))
-}
-
 fn find_operation(name: &str) -> &'static Operation {
-    let found = all_operations().find(|operation| operation.name == name);
+    let found = API.client_operations().find(|operation| operation.name == name);
     found.unwrap_or_else(|| panic!("the API table has no operation named {name}"))
-}
-
-/// Returns `true` if the destructor of a handle calls `operation`.
-pub(in crate::c) fn is_called_by_destructor(operation: &Operation) -> bool {
-    HANDLES.iter().any(|handle| handle.calls.last() == Some(&operation.name))
 }
 
 pub(super) fn source() -> String {
@@ -206,8 +207,8 @@ pub(super) fn source() -> String {
     for handle in HANDLES {
         let class = format!("{}Calls", handle.name);
         open_class(&mut out, &class, handle.doc, Target::Handle);
-        for name in handle.calls {
-            method(&mut out, find_operation(name), method_name(name), Target::Handle);
+        for operation in handle.calls() {
+            method(&mut out, operation, method_name(operation.name), Target::Handle);
         }
         close_handle_class(&mut out, handle);
     }
@@ -229,7 +230,7 @@ pub(super) fn source() -> String {
     for operation in API.operations.iter().filter(|operation| !is_for_handle(operation)) {
         method(&mut out, operation, method_name(operation.name), Target::Client);
     }
-    for operation in all_operations() {
+    for operation in API.client_operations() {
         if let Some(name) = operation.name.strip_suffix("_start") {
             method(&mut out, operation, name, Target::Client);
         }
@@ -248,7 +249,7 @@ pub(super) fn source() -> String {
 
 /// Returns the operations of the entry of [`PATH_RECIPES`] with `prefix`.
 fn path_operations(prefix: &str) -> impl Iterator<Item = &'static Operation> {
-    all_operations().filter(move |operation| path_prefix(operation) == Some(prefix))
+    API.client_operations().filter(move |operation| path_prefix(operation) == Some(prefix))
 }
 
 /// Returns the description of the entry of [`PATH_RECIPES`] with `prefix`.
@@ -256,15 +257,16 @@ fn summary(prefix: &str) -> &'static str {
     if prefix == "partitions" {
         return "The items that the live members of a group divide among themselves.";
     }
-    let recipe = path_operations(prefix).next().and_then(|first| API.recipe(first.name));
-    recipe.map_or("", |found| found.0.doc)
+    let is_own = |entry: &Entry| path_prefix(entry) == Some(prefix);
+    let recipe = API.recipes.iter().find(|recipe| recipe.operations.iter().any(is_own));
+    recipe.map_or("", |recipe| recipe.doc)
 }
 
 /// Returns the fault injection methods of the server class.
 pub(super) fn controls() -> String {
     let mut out = String::new();
     for operation in API.server_operations {
-        comment(&mut out, "    ", operation.doc);
+        comment(&mut out, "    ", &operation.doc());
         let parameters: Vec<Parameter> = operation.args.iter().map(Parameter::new).collect();
         for parameter in &parameters {
             comment(&mut out, "    ", &format!("- `{}`: {}", parameter.name, parameter.doc));
@@ -366,9 +368,9 @@ const FAIL_CLAIM_ON_EXCEPTION: &str = r#"        if (std::uncaught_exceptions() 
 /// Closes the class for `handle` and declares the `Owned` alias that manages its lifetime.
 fn close_handle_class(out: &mut String, handle: &Handle) {
     let name = handle.name;
-    let last = handle.calls.last().unwrap_or(&"");
+    let last = handle.end;
     let fields = fields(handle);
-    let prefix = if API.recipe(last).is_some() { "" } else { "client_" };
+    let prefix = if API.entry(last).is_some() { "" } else { "client_" };
     let (limit, unwinding) = match name {
         "Claim" => ("PINFOLD_FOREVER", FAIL_CLAIM_ON_EXCEPTION),
         // Without a timeout, the library would stop waiting for a handler after 10 seconds.
@@ -402,7 +404,7 @@ fn is_for_handle(operation: &Operation) -> bool {
 /// Returns the prefix in `PATH_RECIPES` that matches `operation`. Returns `None` if the operation
 /// does not belong to a path-based recipe class.
 fn path_prefix(operation: &Operation) -> Option<&'static str> {
-    let is_session = API.recipe(operation.name).is_none();
+    let is_session = API.entry(operation.name).is_none();
     if is_session || is_for_handle(operation) || operation.name.ends_with("_start") {
         return None;
     }
@@ -430,8 +432,7 @@ fn method_name(name: &'static str) -> &'static str {
 
 /// Appends the method for `operation`. An operation with `wait_ms` also gets a `try_` variant.
 fn method(out: &mut String, operation: &Operation, name: &str, target: Target) {
-    let waits = operation.args.iter().any(|arg| arg.name == "wait_ms");
-    let doc = with_c_error_names(operation.doc.trim_end_matches(NULL_ON_TIMEOUT));
+    let doc = with_c_error_names(&operation.doc_in(&[]));
     comment(out, "    ", &doc);
     let signature = Signature::new(operation, target, false);
     for parameter in &signature.parameters {
@@ -443,7 +444,7 @@ fn method(out: &mut String, operation: &Operation, name: &str, target: Target) {
         comment(out, "    ", &format!("Errors: {}.", errors.join(", ")));
     }
     signature.write(out, name);
-    if waits {
+    if operation.waits() {
         let doc = format!("Like {name}(), but returns std::nullopt if `wait` elapses first.");
         comment(out, "    ", &doc);
         Signature::new(operation, target, true).write(out, &format!("try_{name}"));
@@ -479,7 +480,7 @@ impl Declared {
 
 impl Signature {
     fn new(operation: &Operation, target: Target, is_try: bool) -> Signature {
-        let is_session = API.recipe(operation.name).is_none();
+        let is_session = API.entry(operation.name).is_none();
         let function = match operation.name {
             "create" => "client_create_ttl".to_owned(),
             name if is_session => format!("client_{name}"),
@@ -526,7 +527,8 @@ impl Signature {
             signature.passed.push("watcher.give()".to_owned());
         }
         if recipes::emits_events(operation) {
-            let default = if recipes::requires_listener(operation) { None } else { Some("{}") };
+            let is_required = API.entry(operation.name).is_some_and(|entry| entry.needs_listener);
+            let default = if is_required { None } else { Some("{}") };
             let doc = "Receives the events of the returned handle.";
             signature.add("Listener listener".to_owned(), default, "listener", doc);
             signature.passed.push("listener.give()".to_owned());
@@ -561,7 +563,7 @@ impl Signature {
         if [Kind::MultiOps, Kind::ReadOps].contains(&arg.kind) {
             self.builder = Some(name);
         }
-        self.add(declared, default.as_deref(), name, doc);
+        self.add(declared, default.as_deref(), name, &doc);
         self.passed.push(passed);
     }
 
@@ -626,10 +628,9 @@ fn result_type(operation: &Operation) -> String {
         "read_results" => "std::vector<ReadResult>",
         _ => "",
     };
-    let waits = operation.args.iter().any(|arg| arg.name == "wait_ms");
     match (record(name), record(name.strip_suffix('s').unwrap_or(name))) {
         _ if !own.is_empty() => own.to_owned(),
-        (Some(one), _) if name != result && !waits => {
+        (Some(one), _) if name != result && !operation.waits() => {
             format!("std::optional<{}>", super::records::name(one))
         }
         (Some(one), _) => super::records::name(one),

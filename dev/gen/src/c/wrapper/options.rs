@@ -2,7 +2,8 @@
 
 use std::fmt::Write as _;
 
-use pinfold_glue::api::{API, Arg, Kind};
+use pinfold_glue::api::{Arg, Kind};
+use pinfold_glue::table::API;
 
 use super::parameter::{value_type, without_unit};
 use super::{comment, default};
@@ -103,7 +104,7 @@ fn structure(out: &mut String, name: &str, summary: &str, options: &[Arg], extra
     comment(out, "", summary);
     let _ = writeln!(out, "struct {} {{", pascal(name));
     for arg in options.iter().filter(|arg| arg.kind != Kind::AuthList) {
-        comment(out, "    ", arg.doc);
+        comment(out, "    ", &arg.doc());
         let name = without_unit(arg.name);
         let enumeration = arg.kind.enumeration();
         let value = arg.default.map_or("{}".to_owned(), |value| default(value, enumeration));

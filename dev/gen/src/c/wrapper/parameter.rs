@@ -11,7 +11,7 @@ pub(super) struct Parameter {
     /// The expression that passes the parameter to the C function.
     pub(super) passed: String,
     pub(super) name: &'static str,
-    pub(super) doc: &'static str,
+    pub(super) doc: String,
 }
 
 impl Parameter {
@@ -44,7 +44,7 @@ impl Parameter {
             "milliseconds" => format!("milliseconds({text})"),
             _ => text,
         });
-        Parameter { declared: format!("{kind} {name}"), default, passed, name, doc: arg.doc }
+        Parameter { declared: format!("{kind} {name}"), default, passed, name, doc: arg.doc() }
     }
 
     pub(super) fn with_default(&self) -> String {

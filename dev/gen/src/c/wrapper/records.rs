@@ -2,7 +2,8 @@
 
 use std::fmt::Write as _;
 
-use pinfold_glue::api::{API, FieldType, Kind, RecordType};
+use pinfold_glue::api::{FieldType, Kind, RecordType};
+use pinfold_glue::table::API;
 
 use super::comment;
 use super::parameter::{value_type, without_unit};
@@ -15,9 +16,7 @@ const RESULTS: &str = include_str!("../../../../../bindings/cpp/results.hpp.in")
 const EVENTS: &[&str] = &["watch_event", "recipe_event"];
 
 pub(super) fn source() -> String {
-    let results = API.recipes.iter().flat_map(|recipe| recipe.operations);
-    let results: Vec<&str> =
-        API.operations.iter().chain(results).map(|operation| operation.result).collect();
+    let results: Vec<&str> = API.client_operations().map(|operation| operation.result).collect();
     let is_result = |name: &str| {
         let matches = |result: &&str| result.strip_prefix("nullable_").unwrap_or(result) == name;
         results.iter().any(|result| matches(result) || singular(result) == name)

@@ -3,7 +3,8 @@
 //! An operation's required arguments become parameters, and the others become members of the
 //! method's `options`. A class or a method names a [`Source`] for each argument that differs.
 
-use pinfold_glue::api::{API, Arg, Operation, OptionSet};
+use pinfold_glue::api::{Arg, Operation, OptionSet};
+use pinfold_glue::table::API;
 
 /// The generated methods of one class, or the generated functions of one file.
 pub(super) struct Class {
@@ -101,8 +102,8 @@ pub(super) struct Method {
 
 impl Method {
     pub(super) fn new(name: &'static str, operation: &str) -> Method {
-        let found = API.recipe(operation);
-        let (_, operation) = found.unwrap_or_else(|| panic!("unknown operation {operation}"));
+        let operation =
+            API.entry(operation).unwrap_or_else(|| panic!("unknown operation {operation}"));
         Method {
             name,
             operation,

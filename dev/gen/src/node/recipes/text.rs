@@ -1,19 +1,19 @@
 //! Turns the API table's text into the comment of a method.
 
-use pinfold_glue::api::{Arg, NULL_ON_TIMEOUT};
+use pinfold_glue::api::Arg;
+use pinfold_glue::api::text::Wording;
 
 use super::model::{Class, Method, Source};
 use crate::node::syntax::camel;
 
-/// The table's phrases about handles and other operations, each with its meaning in Node.
-const PHRASES: &[(&str, &str)] = &[
-    ("returned handle emits a `lost` event", "result's `signal` aborts"),
-    ("returned handle emits a `leadership_lost` event", "result's `signal` aborts"),
-    ("returned handle emits a `revoked` event", "result's `signal` aborts"),
-    ("handle emits `session_lost` and ends", "stream rejects"),
-    ("returned handle emits", "returned stream yields"),
-    (", and can be passed to `hold_write` and `hold_release`", ""),
-    ("Like `set`", "Like `Client.set`"),
+/// Node's words for handles and other operations.
+const WORDING: &Wording = &[
+    ("loss", "result's `signal` aborts"),
+    ("failure", "stream rejects"),
+    ("handle", "stream"),
+    ("emits", "yields"),
+    ("hold_calls", ""),
+    ("client_set", "Client.set"),
 ];
 
 /// The errors that almost every method can have, which a comment does not list.
@@ -21,8 +21,7 @@ const GENERAL_ERRORS: &[&str] = &["CANCELLED", "CLOSED", "INVALID_ARGUMENT", "IN
 
 /// Returns the paragraphs of the method's comment. Each has one entry for each line or tag.
 pub(super) fn paragraphs(class: &Class, method: &Method) -> Vec<Vec<String>> {
-    let doc = method.summary.unwrap_or(method.operation.doc);
-    let mut summary = in_node(doc.trim_end_matches(NULL_ON_TIMEOUT).trim_end());
+    let mut summary = method.summary.map_or_else(|| method.operation.doc_in(WORDING), Into::into);
     if method.has_time_limit(class) {
         summary += " Rejects with `TIMEOUT` if `options.timeoutMs` elapses first.";
     }
@@ -47,30 +46,26 @@ pub(super) fn paragraphs(class: &Class, method: &Method) -> Vec<Vec<String>> {
 fn parameter_tag((arg, source): (&Arg, Source)) -> Option<String> {
     match source {
         Source::Required | Source::Optional => {
-            Some(format!("@param {} {}", camel(arg.name), in_node(arg.doc)))
+            Some(format!("@param {} {}", camel(arg.name), arg.doc_in(WORDING)))
         }
         Source::Converted { declaration, doc, .. } => {
             let name = declaration.split([':', '?']).next()?;
-            Some(format!("@param {name} {}", in_node(doc.unwrap_or(arg.doc))))
+            Some(format!("@param {name} {}", doc.map_or_else(|| arg.doc_in(WORDING), Into::into)))
         }
         _ => None,
     }
 }
 
-fn in_node(text: &str) -> String {
-    PHRASES.iter().fold(text.to_owned(), |text, (general, own)| text.replace(general, own))
-}
-
 #[cfg(test)]
 mod tests {
-    use pinfold_glue::api::API;
+    use pinfold_glue::table::API;
 
     use super::paragraphs;
     use crate::node::recipes::classes;
 
     #[test]
     fn comments_mention_no_handle_and_no_name_that_node_lacks() {
-        let operations = || API.recipes.iter().flat_map(|recipe| recipe.operations);
+        let operations = || API.entries();
         let arguments = operations().flat_map(|operation| operation.args).map(|arg| arg.name);
         let names = operations().map(|operation| operation.name).chain(arguments);
         let mut foreign: Vec<&str> = names.filter(|name| name.contains('_')).collect();
@@ -80,7 +75,7 @@ mod tests {
             for method in &class.methods {
                 let text = paragraphs(&class, method).concat().join(" ");
                 let found = foreign.iter().find(|name| text.contains(**name));
-                assert_eq!(found, None, "PHRASES must translate this text: {text}");
+                assert_eq!(found, None, "this text needs a span: {text}");
             }
         }
     }

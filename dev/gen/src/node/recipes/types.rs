@@ -1,6 +1,7 @@
 //! Maps the API table's arguments and results to TypeScript, and to the package's conversions.
 
-use pinfold_glue::api::{API, Arg, Default, Kind};
+use pinfold_glue::api::{Arg, Default, Kind};
+use pinfold_glue::table::API;
 
 use crate::node::syntax::{camel, literal, pascal};
 

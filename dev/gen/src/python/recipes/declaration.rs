@@ -1,6 +1,7 @@
 //! Parses a template's function that has the decorator `@operation`.
 
-use pinfold_glue::api::{API, Operation};
+use pinfold_glue::api::Operation;
+use pinfold_glue::table::API;
 
 const QUOTES: &str = "\"\"\"";
 
@@ -25,7 +26,7 @@ impl<'a> Declaration<'a> {
         let (indent, decorator) = lines[0].split_once("@operation(")?;
         let (decorator, _) = split_arguments(decorator);
         let operation = decorator[0].trim_matches('"');
-        let (_, operation) = API.recipe(operation).unwrap_or_else(|| panic!("unknown {operation}"));
+        let operation = API.entry(operation).unwrap_or_else(|| panic!("unknown {operation}"));
         let keywords = decorator[1..].iter().filter_map(|keyword| keyword.split_once('='));
 
         let signature = lines[1].trim().strip_prefix("def ").and_then(|rest| rest.split_once('('));

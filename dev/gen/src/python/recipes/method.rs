@@ -108,7 +108,7 @@ fn docstring(declaration: &Declaration) -> (Vec<String>, Vec<String>) {
 fn parameter_doc(declaration: &Declaration, name: &str) -> Option<String> {
     let own = OWN_PARAMETERS.iter().find(|(other, ..)| *other == name);
     let own = own.map(|(.., doc)| (*doc).to_owned());
-    own.or_else(|| Some(prose::convert(find_argument(declaration, name)?.doc)))
+    own.or_else(|| find_argument(declaration, name).map(prose::argument))
 }
 
 /// Expands one line of the body.

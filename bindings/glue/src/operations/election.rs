@@ -1,8 +1,11 @@
 //! Operations for leader election.
 
-use super::{Arg, Default, Kind, Operation, Ordering, PARTICIPANT_DATA, PATH, RECIPE, opt};
+pub(crate) mod run;
 
-pub(super) const LAYOUT: Arg = opt(
+use crate::api::{Arg, Default, Kind, Operation, PATH, opt};
+use crate::operations::{Entry, HANDLE, Ordering, PARTICIPANT_DATA};
+
+pub(crate) const LAYOUT: Arg = opt(
     "layout",
     Kind::ElectionLayout,
     Default::Variant("pinfold"),
@@ -10,7 +13,7 @@ pub(super) const LAYOUT: Arg = opt(
      election with clients of that library.",
 );
 
-pub(super) const PRIORITY: Arg = opt(
+pub(crate) const PRIORITY: Arg = opt(
     "priority",
     Kind::I32,
     Default::Number(-1),
@@ -19,26 +22,28 @@ pub(super) const PRIORITY: Arg = opt(
      `pinfold` layout supports priorities.",
 );
 
-pub(super) static OPERATIONS: &[Operation] = &[
+pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
         name: "election_campaign",
         doc: "Joins the election and waits until this client becomes the leader. Cancelling the \
-              call withdraws the candidate. If leadership is lost, the returned handle emits a \
-              `leadership_lost` event before the server can expire the session.",
+              call withdraws the candidate.{events: If leadership is lost, the {loss:returned \
+              handle emits a `leadership_lost` event} before the server can expire the session.}",
         args: &[PATH, PARTICIPANT_DATA, LAYOUT, PRIORITY],
         result: "hold",
         errors: &["INVALID_ARGUMENT", "CLOSED", "CANCELLED"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "election_resign",
         doc: "Resigns leadership so that the next candidate can become the leader. If leadership \
               has been lost, the first call fails with `CLAIM_LOST`.",
-        args: &[RECIPE],
+        args: &[HANDLE],
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain)
+    .methods(&["Leadership.resign"])
+    .ends_handle(),
     Operation {
         name: "election_terms",
         doc: "Returns a handle for campaigning repeatedly with `election_next_term`. The handle \
@@ -46,60 +51,68 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[PATH, PARTICIPANT_DATA, LAYOUT, PRIORITY],
         result: "recipe",
         errors: &[],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "election_next_term",
         doc: "Resigns the previous term if it is still active, rejoins the election and waits \
-              until this process becomes the leader. As with `election_campaign`, the returned \
-              handle emits a `leadership_lost` event if the term is lost. Use `hold_write` for \
-              writes during the term, because the term may belong to a different session than the \
-              client's.",
-        args: &[RECIPE],
+              until this process becomes the leader.{events: As with `election_campaign`, the \
+              {loss:returned handle emits a `leadership_lost` event} if the term is lost.} Use \
+              `hold_write` for writes during the term, because the term may belong to a different \
+              session than the client's.",
+        args: &[HANDLE],
         result: "hold",
         errors: &["INVALID_HANDLE", "INVALID_ARGUMENT", "CLOSED", "CANCELLED"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain)
+    .without_method(),
     Operation {
         name: "election_end_terms",
         doc: "Resigns the current term and withdraws from the election.",
-        args: &[RECIPE],
+        args: &[HANDLE],
         result: "done",
         errors: &["INVALID_HANDLE"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain)
+    .without_method()
+    .ends_handle(),
     Operation {
         name: "election_leader",
-        doc: "Returns the current leader, or null if there is no leader.",
+        doc: "Returns the current leader, or {null} if there is no leader.",
         args: &[PATH, LAYOUT],
         result: "nullable_leader",
         errors: &[],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "election_candidates",
         doc: "Returns the leader, followed by the waiting candidates in order.",
         args: &[PATH, LAYOUT],
         result: "participants",
         errors: &[],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "election_observe",
-        doc: "Starts observing the election. The returned handle emits a `leader_changed` event \
-              for the current leader and for each later change. A change replaces an earlier one \
-              that has not been delivered, so a slow observer skips to the latest leader.",
+        doc: "Starts observing the election.{events: The returned {handle} {emits} a \
+              `leader_changed` event for the current leader and for each later change.} A change \
+              replaces an earlier one that has not been delivered, so a slow observer skips to the \
+              latest leader.",
         args: &[PATH, LAYOUT],
         result: "recipe",
         errors: &[],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain)
+    .needs_listener(),
     Operation {
         name: "election_ignore",
         doc: "Stops observing the election.",
-        args: &[RECIPE],
+        args: &[HANDLE],
         result: "done",
         errors: &["INVALID_HANDLE"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain)
+    .methods(&["Observer.close"])
+    .in_node(&["EventStream.close"])
+    .ends_handle(),
 ];

@@ -1,8 +1,9 @@
 //! Recursive operations that create a path, or delete or copy a subtree.
 
-use super::{Kind, Operation, Ordering, PATH, arg};
+use crate::api::{Kind, Operation, PATH, arg};
+use crate::operations::{Entry, Ordering};
 
-pub(super) static OPERATIONS: &[Operation] = &[
+pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
         name: "tree_ensure",
         doc: "Creates a znode and any missing parents as empty persistent znodes. Existing znodes \
@@ -10,19 +11,22 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[PATH],
         result: "done",
         errors: &["NO_AUTH"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain)
+    .methods(&["ensure_path"]),
     Operation {
         name: "tree_put",
         doc: "Sets the data of a znode, whatever its version. A missing znode is created as a \
               persistent znode that has the data from the start, so no watcher sees it empty. \
               Missing parents are created empty. A client's overlapping calls for one path take \
-              effect in order. Like `set`, the call does not repeat a write whose reply was lost.",
+              effect in order. Like `{client_set:set}`, the call does not repeat a write whose \
+              reply was lost.",
         args: &[PATH, arg("data", Kind::Bytes, "The data to store.")],
         result: "done",
         errors: &["INVALID_ARGUMENT", "NO_AUTH", "NO_CHILDREN_FOR_EPHEMERALS"],
-        ordering: Ordering::Switch,
-    },
+    }
+    .ordered(Ordering::Switch)
+    .methods(&["put_data"]),
     Operation {
         name: "tree_delete",
         doc: "Deletes a znode and all of its descendants. A subtree of up to 1,000 znodes is \
@@ -32,8 +36,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[PATH],
         result: "done",
         errors: &["INVALID_ARGUMENT", "NO_AUTH", "NOT_EMPTY"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain)
+    .methods(&["delete_tree"]),
     Operation {
         name: "tree_copy",
         doc: "Copies a znode and all of its descendants, including their data and ACLs. The \
@@ -42,11 +47,12 @@ pub(super) static OPERATIONS: &[Operation] = &[
               created atomically if it fits into one request, and a larger subtree in several \
               steps. A crash, an expiry or a lost connection can then leave a partial copy. Delete \
               that copy before you repeat the call. A delayed job keeps its due time. If a znode's \
-              ACL has a `digest` entry, the client needs the permission `a` there, unless \
-              everyone has `cdrw`. Without it, the call fails with `NO_AUTH` and creates nothing.",
+              ACL has a `digest` entry, the client needs the permission `a` there, unless everyone \
+              has `cdrw`. Without it, the call fails with `NO_AUTH` and creates nothing.",
         args: &[PATH, arg("to", Kind::Path, "The absolute path of the destination.")],
         result: "done",
         errors: &["INVALID_ARGUMENT", "NODE_EXISTS", "NO_AUTH", "NO_NODE"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain)
+    .methods(&["copy_tree"]),
 ];

@@ -1,13 +1,14 @@
-//! Operations on the master, which assigns tasks to workers.
+//! Operations on the master, which assigns jobs to workers.
 
-use super::{Default, Kind, Operation, Ordering, RECIPE, ROOT, TASK, arg, opt};
+use crate::api::{Default, Kind, Operation, arg, opt};
+use crate::operations::{Entry, HANDLE, JOB_ID, Ordering, ROOT};
 
-pub(super) static OPERATIONS: &[Operation] = &[
+pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
         name: "master_start",
         doc: "Starts a master, which campaigns for leadership of a task queue. While it is the \
-              leader, the master assigns waiting jobs to workers. The master runs until it is \
-              stopped, and the returned handle emits events about its activity.",
+              leader, the master assigns waiting jobs to workers.{events: The master runs until it \
+              is stopped, and the returned {handle} {emits} events about its activity.}",
         args: &[
             ROOT,
             arg("id", Kind::Text, "The ID of this master. If empty, a unique ID is generated."),
@@ -47,8 +48,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ],
         result: "recipe",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "master_assign",
         doc: "Chooses the worker for a job, in response to a `worker_wanted` event from a master \
@@ -56,8 +57,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
               is full by then, the master emits the event again. If the job is gone, the call has \
               no effect.",
         args: &[
-            RECIPE,
-            TASK,
+            HANDLE,
+            JOB_ID,
             opt(
                 "worker",
                 Kind::Text,
@@ -68,15 +69,16 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ],
         result: "done",
         errors: &["INVALID_HANDLE", "INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "master_stop",
         doc: "Stops the master, which resigns if it is the leader. Succeeds if the master has \
               already stopped.",
-        args: &[RECIPE],
+        args: &[HANDLE],
         result: "done",
         errors: &["INVALID_HANDLE"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain)
+    .ends_handle(),
 ];

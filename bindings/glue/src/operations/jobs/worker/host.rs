@@ -1,8 +1,8 @@
 //! The private operations of a worker.
 
-use crate::api::recipes::claim::TOKEN;
-use crate::api::recipes::{RECIPE, ROOT, TASK, arg};
-use crate::api::{Arg, Kind, Operation, Ordering};
+use crate::api::{Arg, Kind, Operation, arg};
+use crate::operations::jobs::claim::TOKEN;
+use crate::operations::{Entry, HANDLE, JOB_ID, Ordering, ROOT};
 
 const WORKER_ID: Arg =
     arg("id", Kind::Text, "The ID of this worker. If empty, a unique ID is generated.");
@@ -11,7 +11,7 @@ const CAPACITY: Arg =
 const ABILITIES: Arg =
     arg("abilities", Kind::TextList, "The abilities that the application declares.");
 
-pub(super) static OPERATIONS: &[Operation] = &[
+pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
         name: "worker_serve",
         doc: "Registers a worker like `worker_start`, and derives abilities from its handlers.",
@@ -28,8 +28,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ],
         result: "recipe",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "worker_serve_app",
         doc: "Stores an App's schedules, and starts its worker with a master candidate. The worker \
@@ -49,37 +49,42 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ],
         result: "recipe",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "worker_provide",
         doc: "Gives an App's worker an ability during a hold. Completes once the hold has ended \
               and every handler that needs the ability has returned.",
         args: &[
-            RECIPE,
+            HANDLE,
             arg("ability", Kind::Text, "The ability, which is matched against each job's `needs`."),
             arg("hold", Kind::Hold, "The hold."),
             arg("grace_ms", Kind::I64, "How long handlers may continue after a move or a stop."),
         ],
         result: "done",
         errors: &["INVALID_ARGUMENT", "INVALID_STATE"],
-        ordering: Ordering::OutlastsClose,
-    },
+    }
+    .ordered(Ordering::OutlastsClose),
     Operation {
         name: "worker_left_work",
         doc: "Reports that a stopped handler leaves work running, or that this work has ended. \
               Returns false if the attempt must instead last until the work has ended.",
-        args: &[RECIPE, TASK, TOKEN, arg("is_running", Kind::Bool, "Whether the work is running.")],
+        args: &[
+            HANDLE,
+            JOB_ID,
+            TOKEN,
+            arg("is_running", Kind::Bool, "Whether the work is running."),
+        ],
         result: "truth",
         errors: &["INVALID_HANDLE", "INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "worker_settle",
         doc: "Settles a job whose handler ended without a result.",
         args: &[
-            RECIPE,
-            TASK,
+            HANDLE,
+            JOB_ID,
             TOKEN,
             arg(
                 "ending",
@@ -89,6 +94,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ],
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
 ];

@@ -1,11 +1,12 @@
-//! Operations that list, replay and delete the results and dead letters of finished tasks.
+//! Operations that list, replay and delete the results and dead letters of finished jobs.
 
-use super::{Arg, Default, Kind, Operation, Ordering, ROOT, TASK, arg, opt};
+use crate::api::{Arg, Default, Kind, Operation, arg, opt};
+use crate::operations::{Entry, JOB_ID, Ordering, ROOT};
 
 const AGE: Arg =
     arg("age_ms", Kind::I64, "The minimum age of the entries to delete, in milliseconds.");
 
-pub(super) static OPERATIONS: &[Operation] = &[
+pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
         name: "task_queue_dead_letters",
         doc: "Returns the dead letters of a task queue, oldest job first.",
@@ -27,8 +28,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ],
         result: "dead_letters",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "task_queue_dead_letters_of",
         doc: "Returns the dead letters of the given jobs, in the same order. Jobs without a dead \
@@ -36,17 +37,18 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[ROOT, arg("tasks", Kind::TextList, "The IDs of the jobs.")],
         result: "dead_letters",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain)
+    .without_method(),
     Operation {
         name: "task_queue_replay",
         doc: "Resubmits a dead letter as a new job and returns the new job's ID. The dead letter \
               is deleted in the same multi. Fails with `NO_NODE` if the job has no dead letter.",
-        args: &[ROOT, TASK],
+        args: &[ROOT, JOB_ID],
         result: "task",
         errors: &["NO_NODE"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "task_queue_replay_dead",
         doc: "Resubmits the dead letters that have one of the given causes, and returns the IDs of \
@@ -64,17 +66,17 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ],
         result: "paths",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "task_queue_forget",
         doc: "Deletes the result or dead letter of a job, along with its idempotency key. Returns \
               whether a result or dead letter existed.",
-        args: &[ROOT, TASK],
+        args: &[ROOT, JOB_ID],
         result: "truth",
         errors: &[],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "task_queue_forget_results",
         doc: "Deletes all results that have reached the given age. Returns the number of results \
@@ -82,8 +84,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[ROOT, AGE],
         result: "number",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "task_queue_forget_dead",
         doc: "Deletes all dead letters that have reached the given age. Returns the number of dead \
@@ -91,6 +93,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[ROOT, AGE],
         result: "number",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
 ];

@@ -1,21 +1,8 @@
 //! The operations of a session, with their arguments, defaults and documentation.
 
-use super::{Arg, Default, Kind, Operation, Ordering};
+use super::{Arg, Default, Kind, Operation, arg, opt};
 
-pub(super) const fn arg(name: &'static str, kind: Kind, doc: &'static str) -> Arg {
-    Arg { name, kind, default: None, doc }
-}
-
-pub(super) const fn opt(
-    name: &'static str,
-    kind: Kind,
-    default: Default,
-    doc: &'static str,
-) -> Arg {
-    Arg { name, kind, default: Some(default), doc }
-}
-
-pub(super) const PATH: Arg = arg(
+pub(crate) const PATH: Arg = arg(
     "path",
     Kind::Path,
     "The absolute path of the znode. The client prepends its chroot, if it has one.",
@@ -24,7 +11,7 @@ const ANY_VERSION: Arg = opt(
     "version",
     Kind::I32,
     Default::Number(-1),
-    "The expected data version of the znode. -1 matches any version.",
+    "The expected data version of the znode. {any_version:-1} matches any version.",
 );
 const WATCH: Arg = opt(
     "watch",
@@ -36,7 +23,7 @@ const WATCH: Arg = opt(
 const WATCH_TYPE: Arg =
     opt("watch_type", Kind::WatchType, Default::Variant("any"), "The type of watch to match.");
 
-pub(super) static OPERATIONS: &[Operation] = &[
+pub(crate) static SESSION_OPERATIONS: &[Operation] = &[
     Operation {
         name: "create",
         doc: "Creates a znode and returns its path and stat. The path of a sequential znode \
@@ -81,7 +68,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
             "QUOTA_EXCEEDED",
             "UNIMPLEMENTED",
         ],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "delete",
@@ -89,16 +75,14 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[PATH, ANY_VERSION],
         result: "done",
         errors: &["NO_NODE", "NOT_EMPTY", "BAD_VERSION", "NO_AUTH"],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "exists",
-        doc: "Returns the stat of a znode, or null if the znode does not exist. If a watch is \
+        doc: "Returns the stat of a znode, or {null} if the znode does not exist. If a watch is \
               requested, it is set in both cases.",
         args: &[PATH, WATCH],
         result: "nullable_stat",
         errors: &["NO_AUTH"],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "get",
@@ -106,7 +90,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[PATH, WATCH],
         result: "data",
         errors: &["NO_NODE", "NO_AUTH"],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "set",
@@ -118,7 +101,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ],
         result: "stat",
         errors: &["NO_NODE", "BAD_VERSION", "NO_AUTH", "QUOTA_EXCEEDED"],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "get_children",
@@ -126,7 +108,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[PATH, WATCH],
         result: "children",
         errors: &["NO_NODE", "NO_AUTH"],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "get_acl",
@@ -134,7 +115,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[PATH],
         result: "acl_result",
         errors: &["NO_NODE", "NO_AUTH"],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "set_acl",
@@ -146,12 +126,12 @@ pub(super) static OPERATIONS: &[Operation] = &[
                 "version",
                 Kind::I32,
                 Default::Number(-1),
-                "The expected ACL version (`aversion`) of the znode. -1 matches any version.",
+                "The expected ACL version (`aversion`) of the znode. {any_version:-1} matches any \
+                 version.",
             ),
         ],
         result: "stat",
         errors: &["NO_NODE", "BAD_VERSION", "NO_AUTH", "INVALID_ACL"],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "sync",
@@ -160,7 +140,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[PATH],
         result: "done",
         errors: &[],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "multi",
@@ -170,7 +149,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[arg("ops", Kind::MultiOps, "The operations to apply, in order.")],
         result: "multi_results",
         errors: &["NO_NODE", "NODE_EXISTS", "BAD_VERSION", "NOT_EMPTY", "NO_AUTH"],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "multi_read",
@@ -179,7 +157,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[arg("ops", Kind::ReadOps, "The reads to perform, in order.")],
         result: "read_results",
         errors: &[],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "get_ephemerals",
@@ -193,7 +170,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         )],
         result: "paths",
         errors: &[],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "get_all_children_number",
@@ -201,7 +177,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[PATH],
         result: "count",
         errors: &["NO_NODE", "NO_AUTH"],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "who_am_i",
@@ -209,7 +184,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[],
         result: "identities",
         errors: &[],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "add_auth",
@@ -225,7 +199,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ],
         result: "done",
         errors: &["AUTH_FAILED"],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "add_watch",
@@ -242,7 +215,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ],
         result: "done",
         errors: &[],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "remove_watches",
@@ -250,7 +222,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[arg("watch", Kind::Watch, "The ticket of the operation that set the watch.")],
         result: "done",
         errors: &["NO_WATCHER"],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "remove_all_watches",
@@ -260,7 +231,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[PATH, WATCH_TYPE],
         result: "done",
         errors: &["NO_WATCHER"],
-        ordering: Ordering::Plain,
     },
     Operation {
         name: "check_watches",
@@ -269,6 +239,5 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[PATH, WATCH_TYPE],
         result: "done",
         errors: &["NO_WATCHER"],
-        ordering: Ordering::Plain,
     },
 ];

@@ -1,12 +1,12 @@
-//! Operations on schedules, which submit tasks at recurring times.
+//! Operations on schedules, which submit jobs at recurring times.
 
-use super::task_queue::{SUBMIT_OPTIONS, with_options};
-use super::{Arg, Default, Kind, Operation, Ordering, ROOT, arg, opt};
+use crate::api::{Arg, Default, Kind, Operation, SUBMIT_OPTIONS, arg, opt, with_submit_options};
+use crate::operations::{Entry, Ordering, ROOT};
 
 const SCHEDULE: Arg =
     arg("schedule", Kind::Text, "The name of the schedule. It must not contain a slash.");
 
-const ADD_ARGS: &[Arg] = &with_options::<7, { 7 + SUBMIT_OPTIONS.len() }>([
+const ADD_ARGS: &[Arg] = &with_submit_options::<7, { 7 + SUBMIT_OPTIONS.len() }>([
     ROOT,
     SCHEDULE,
     arg("payload", Kind::Bytes, "The payload of each job, up to 500,000 bytes."),
@@ -14,16 +14,15 @@ const ADD_ARGS: &[Arg] = &with_options::<7, { 7 + SUBMIT_OPTIONS.len() }>([
         "cron",
         Kind::Text,
         Default::Empty,
-        "A cron expression with five fields (minute, hour, day of month, month and day of \
-         week), or one of `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly`. Leave \
-         this empty when using `every_ms`.",
+        "A cron expression with five fields (minute, hour, day of month, month and day of week), \
+         or one of `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly`. Leave this empty when \
+         using `every_ms`.",
     ),
     opt(
         "zone",
         Kind::Text,
         Default::Empty,
-        "The time zone for `cron`, such as `Europe/Berlin`. If empty, the schedule uses \
-         UTC.",
+        "The time zone for `cron`, such as `Europe/Berlin`. If empty, the schedule uses UTC.",
     ),
     opt(
         "every_ms",
@@ -39,7 +38,7 @@ const ADD_ARGS: &[Arg] = &with_options::<7, { 7 + SUBMIT_OPTIONS.len() }>([
     ),
 ]);
 
-pub(super) static OPERATIONS: &[Operation] = &[
+pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
         name: "schedule_add",
         doc: "Adds a schedule that is timed by either `cron` or `every_ms`. The leading master \
@@ -51,8 +50,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: ADD_ARGS,
         result: "done",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Switch,
-    },
+    }
+    .ordered(Ordering::Switch),
     Operation {
         name: "schedule_add_skip_overlap",
         doc: "Adds a schedule that skips a run while the job of its previous run is waiting, \
@@ -61,8 +60,9 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: ADD_ARGS,
         result: "done",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Switch,
-    },
+    }
+    .ordered(Ordering::Switch)
+    .option_of("Schedules.add"),
     Operation {
         name: "schedule_declare",
         doc: "Stores the schedules that a worker declares for its tasks, and removes schedules \
@@ -82,16 +82,17 @@ pub(super) static OPERATIONS: &[Operation] = &[
         ],
         result: "done",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain)
+    .without_method(),
     Operation {
         name: "schedule_list",
         doc: "Returns all schedules, sorted by name.",
         args: &[ROOT],
         result: "schedules",
         errors: &[],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
     Operation {
         name: "schedule_remove",
         doc: "Removes a schedule and returns whether it existed. Jobs that were already submitted \
@@ -99,8 +100,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[ROOT, SCHEDULE],
         result: "truth",
         errors: &["INVALID_ARGUMENT"],
-        ordering: Ordering::Switch,
-    },
+    }
+    .ordered(Ordering::Switch),
     Operation {
         name: "schedule_pause",
         doc: "Pauses a schedule. The master submits no jobs for the schedule until it is resumed. \
@@ -108,8 +109,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[ROOT, SCHEDULE],
         result: "done",
         errors: &["NO_NODE"],
-        ordering: Ordering::Switch,
-    },
+    }
+    .ordered(Ordering::Switch),
     Operation {
         name: "schedule_resume",
         doc: "Resumes a paused schedule. Runs that were due during the pause are skipped. Fails \
@@ -117,8 +118,8 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[ROOT, SCHEDULE],
         result: "done",
         errors: &["NO_NODE"],
-        ordering: Ordering::Switch,
-    },
+    }
+    .ordered(Ordering::Switch),
     Operation {
         name: "schedule_run",
         doc: "Submits the schedule's job immediately, in addition to the regular runs, and returns \
@@ -126,6 +127,6 @@ pub(super) static OPERATIONS: &[Operation] = &[
         args: &[ROOT, SCHEDULE],
         result: "task",
         errors: &["NO_NODE"],
-        ordering: Ordering::Plain,
-    },
+    }
+    .ordered(Ordering::Plain),
 ];

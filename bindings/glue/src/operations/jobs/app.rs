@@ -1,0 +1,91 @@
+//! The operations on a whole App: its jobs, its pause and its schedules.
+
+use crate::api::{Kind, Operation, arg};
+use crate::operations::{Entry, Ordering, ROOT};
+
+pub(crate) static OPERATIONS: &[Entry] = &[
+    Operation {
+        name: "app_jobs",
+        doc: "Returns a page of jobs, each like `job_info`.",
+        args: &[
+            ROOT,
+            arg("state", Kind::Text, "The state of the jobs, or empty for all states."),
+            arg("names", Kind::TextList, "The names of the jobs' tasks, or empty for all tasks."),
+            arg("after", Kind::Text, "The last job of the previous page, or empty."),
+            arg("limit", Kind::U32, "The maximum number of jobs."),
+            arg("newest_first", Kind::Bool, "Whether to list the highest ID first."),
+            arg("workflow", Kind::Text, "The job whose workflow to list, or empty for all jobs."),
+        ],
+        result: "records",
+        errors: &["INVALID_ARGUMENT", "NO_NODE"],
+    }
+    .ordered(Ordering::Plain),
+    Operation {
+        name: "app_counts",
+        doc: "Returns the number of jobs in each state, as a description in JSON.",
+        args: &[ROOT],
+        result: "record",
+        errors: &[],
+    }
+    .ordered(Ordering::Plain),
+    Operation {
+        name: "app_find",
+        doc: "Returns a description in JSON and the data of the job with a key, or null.",
+        args: &[ROOT, arg("key", Kind::Text, "The stored key of the job.")],
+        result: "record",
+        errors: &["INVALID_ARGUMENT"],
+    }
+    .ordered(Ordering::Plain),
+    Operation {
+        name: "app_pause",
+        doc: "Keeps all jobs from starting.",
+        args: &[ROOT],
+        result: "done",
+        errors: &[],
+    }
+    .ordered(Ordering::Switch),
+    Operation {
+        name: "app_resume",
+        doc: "Ends the pause of an App.",
+        args: &[ROOT],
+        result: "done",
+        errors: &[],
+    }
+    .ordered(Ordering::Switch),
+    Operation {
+        name: "app_add_schedule",
+        doc: "Adds or replaces a schedule, unless a declared schedule has its name.",
+        args: &[ROOT, arg("definition", Kind::Text, "One schedule, as for `schedule_declare`.")],
+        result: "done",
+        errors: &["INVALID_ARGUMENT"],
+    }
+    .ordered(Ordering::Switch),
+    Operation {
+        name: "app_remove_schedule",
+        doc: "Removes a schedule unless it is declared, and returns whether it existed.",
+        args: &[ROOT, arg("schedule", Kind::Text, "The name of the schedule.")],
+        result: "truth",
+        errors: &["INVALID_ARGUMENT"],
+    }
+    .ordered(Ordering::Switch),
+    Operation {
+        name: "app_schedules",
+        doc: "Returns a description in JSON and the payload of each schedule, sorted by name.",
+        args: &[ROOT],
+        result: "records",
+        errors: &[],
+    }
+    .ordered(Ordering::Plain),
+    Operation {
+        name: "task_queue_expect_retention",
+        doc: "Logs a warning, now or later, if the masters keep finished jobs for less time.",
+        args: &[
+            ROOT,
+            arg("keep_results_ms", Kind::I64, "The period for results, or 0 for no limit."),
+            arg("keep_failed_ms", Kind::I64, "The period for failed jobs, or 0 for no limit."),
+        ],
+        result: "done",
+        errors: &[],
+    }
+    .ordered(Ordering::Plain),
+];

@@ -1,0 +1,74 @@
+//! Operations on locking queues, which keep an item until its consumer completes it.
+
+use super::queue::{ITEM, ITEMS, PRIORITY};
+use crate::api::{Default, Kind, Operation, PATH, opt};
+use crate::operations::{Entry, HANDLE, Ordering, WAIT_MS};
+
+pub(crate) static OPERATIONS: &[Entry] = &[
+    Operation {
+        name: "locking_queue_put",
+        doc: "Adds an item after the existing items of the same priority. A lost response never \
+              causes a duplicate.",
+        args: &[PATH, ITEM, PRIORITY],
+        result: "done",
+        errors: &["INVALID_ARGUMENT"],
+    }
+    .ordered(Ordering::SessionBound),
+    Operation {
+        name: "locking_queue_put_many",
+        doc: "Adds several items of the same priority, in order. The items are written in \
+              consecutive batches of up to 128 items and 500,000 bytes. Each batch is atomic, so a \
+              failed call may have added the earlier batches.",
+        args: &[PATH, ITEMS, PRIORITY],
+        result: "done",
+        errors: &["INVALID_ARGUMENT"],
+    }
+    .ordered(Ordering::SessionBound),
+    Operation {
+        name: "locking_queue_consume",
+        doc: "Locks and returns the first unlocked item, waiting for one if necessary. The item \
+              stays in the queue until it is completed. If the item is released or lost, another \
+              consumer can take it.{events: The {loss:returned handle emits a `lost` event} if the \
+              item is lost{hold_calls:, and can be passed to `hold_write` and `hold_release`}.} A \
+              consumer caches the list of items for up to 100 ms, and can take less urgent items \
+              first during that time.",
+        args: &[PATH, WAIT_MS],
+        result: "nullable_consumption",
+        errors: &["CLOSED", "CANCELLED"],
+    }
+    .ordered(Ordering::Plain),
+    Operation {
+        name: "locking_queue_complete",
+        doc: "Deletes a consumed item and applies `ops` in the same atomic multi. If the server \
+              rejects the multi, the item is returned to the queue. Fails with `CLAIM_LOST` if \
+              this client has lost the item.{validity: The handle is invalid after this call, \
+              whether or not the call succeeds.}",
+        args: &[
+            HANDLE,
+            opt("ops", Kind::MultiOps, Default::Empty, "Additional operations to apply, in order."),
+        ],
+        result: "done",
+        errors: &["CLAIM_LOST", "INVALID_HANDLE"],
+    }
+    .ordered(Ordering::OutlastsClose)
+    .methods(&["Consumption.complete"])
+    .ends_handle(),
+    Operation {
+        name: "locking_queue_peek",
+        doc: "Returns the first unlocked item without locking it, or {null} if there is no such \
+              item.",
+        args: &[PATH],
+        result: "nullable_queue_item",
+        errors: &[],
+    }
+    .ordered(Ordering::Plain),
+    Operation {
+        name: "locking_queue_length",
+        doc: "Returns the number of items in the queue, including items that consumers have \
+              locked.",
+        args: &[PATH],
+        result: "number",
+        errors: &[],
+    }
+    .ordered(Ordering::Plain),
+];

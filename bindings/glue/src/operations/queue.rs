@@ -1,0 +1,78 @@
+//! Operations on queues, which remove an item as soon as a consumer takes it.
+
+use crate::api::{Arg, Default, Kind, Operation, PATH, arg, opt};
+use crate::operations::{Entry, Ordering, WAIT_MS};
+
+pub(crate) const PRIORITY: Arg = opt(
+    "priority",
+    Kind::U32,
+    Default::Number(100),
+    "The priority, from 0 (delivered first) to 999 (delivered last). Items of equal priority are \
+     delivered in FIFO order.",
+);
+pub(crate) const ITEM: Arg =
+    arg("data", Kind::Bytes, "The data of the item, up to 1,000,000 bytes.");
+pub(crate) const ITEMS: Arg =
+    arg("items", Kind::BytesList, "The items to add, each up to 1,000,000 bytes.");
+
+pub(crate) static OPERATIONS: &[Entry] = &[
+    Operation {
+        name: "queue_put",
+        doc: "Adds an item after the existing items of the same priority. A lost response never \
+              causes a duplicate. Every kind of queue numbers up to 2^31 items. After that, the \
+              call fails with `NODE_EXISTS` while an item of the same priority is waiting. To \
+              start again from 0, delete the queue's znode when the queue is empty.",
+        args: &[PATH, ITEM, PRIORITY],
+        result: "done",
+        errors: &["INVALID_ARGUMENT"],
+    }
+    .ordered(Ordering::SessionBound)
+    .methods(&["Queue.put", "PriorityQueue.put"]),
+    Operation {
+        name: "queue_put_many",
+        doc: "Adds several items of the same priority, in order, without waiting for each one. The \
+              items are written in consecutive batches of up to 128 items and 500,000 bytes. Each \
+              batch is atomic, so a failed call may have added the earlier batches.",
+        args: &[PATH, ITEMS, PRIORITY],
+        result: "done",
+        errors: &["INVALID_ARGUMENT"],
+    }
+    .ordered(Ordering::SessionBound)
+    .methods(&["Queue.put_many", "PriorityQueue.put_many"]),
+    Operation {
+        name: "queue_take",
+        doc: "Removes and returns the first item, waiting for one if the queue is empty. Waiting \
+              consumers are served in request order. Each item is delivered to one consumer and is \
+              lost if that consumer crashes. Use a locking queue to keep items until they are \
+              processed. A consumer caches the list of items for up to 100 ms, and can take less \
+              urgent items first during that time.",
+        args: &[PATH, WAIT_MS],
+        result: "nullable_queue_item",
+        errors: &["CLOSED", "CANCELLED"],
+    }
+    .ordered(Ordering::SessionBound),
+    Operation {
+        name: "queue_put_back",
+        doc: "Returns a previously taken item to its original position in the queue.",
+        args: &[PATH, arg("item", Kind::Path, "The path that the item had in the queue."), ITEM],
+        result: "done",
+        errors: &["INVALID_ARGUMENT", "NODE_EXISTS"],
+    }
+    .ordered(Ordering::Plain),
+    Operation {
+        name: "queue_peek",
+        doc: "Returns the first item without removing it, or {null} if the queue is empty.",
+        args: &[PATH],
+        result: "nullable_queue_item",
+        errors: &[],
+    }
+    .ordered(Ordering::Plain),
+    Operation {
+        name: "queue_length",
+        doc: "Returns the number of items in the queue.",
+        args: &[PATH],
+        result: "number",
+        errors: &[],
+    }
+    .ordered(Ordering::Plain),
+];
