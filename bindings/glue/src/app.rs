@@ -17,7 +17,7 @@ use pinfold_system::internal::{StopRequests, catch_worker_signals};
 use serde_json::Value;
 
 use crate::slot::Slot;
-use crate::{Argument, RecipeCall, recipe, runtime};
+use crate::{Argument, RecipeCall, operations, runtime};
 
 /// How often a worker or leader checks whether it should stop. A signal handler only sets a flag.
 pub const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(50);
@@ -106,5 +106,7 @@ pub async fn result(
 pub fn task_options(values: Vec<Argument>) -> Result<TaskOptions, crate::Error> {
     let target = ["/".into(), bytes::Bytes::new().into()];
     let arguments = target.into_iter().chain(values).collect();
-    recipe::task_queue::task_options(&mut RecipeCall::new("task_queue_submit", arguments)?)
+    operations::by_name::task_queue::task_options(
+        &mut RecipeCall::new("task_queue_submit", arguments)?.invocation,
+    )
 }

@@ -19,7 +19,7 @@ use serde_json::json;
 use self::app::AppVerb;
 use self::job::JobVerb;
 use self::task::TaskVerb;
-use crate::argument::RecipeCall;
+use crate::invocation::Invocation;
 use crate::template::{SUBMIT, job_batch};
 use crate::value::{Field, Record};
 use crate::{Error, Value};
@@ -38,8 +38,8 @@ pub(crate) enum AppOperation {
 
 impl AppOperation {
     /// Takes the arguments of `call`, apart from the root.
-    pub(crate) fn parse(call: &mut RecipeCall) -> Result<AppOperation, Error> {
-        let name = call.operation().name;
+    pub(crate) fn parse(call: &mut Invocation) -> Result<AppOperation, Error> {
+        let name = call.operation.name;
         Ok(match name.split_once('_') {
             _ if name == SUBMIT => AppOperation::Submit(job_batch(call)?),
             Some(("job", verb)) => AppOperation::Job(call.job()?, JobVerb::parse(verb, call)?),

@@ -3,8 +3,7 @@
 use pinfold_client::Request;
 use pinfold_client::internal::WatcherId;
 
-use crate::Error;
-use crate::argument::{Argument, RecipeCall};
+use crate::{Argument, Error, RecipeCall};
 
 /// An operation and its arguments. See [`crate::table`] for the available operations and their
 /// defaults.
@@ -40,11 +39,11 @@ impl Op {
     ///
     /// This suits languages in which callers are more likely to check for an error than for null.
     #[must_use]
-    pub fn with_late_as_error(self) -> Op {
-        match self {
-            Op::Recipe(call) => Op::Recipe(call.with_late_as_error()),
-            session => session,
+    pub fn with_late_as_error(mut self) -> Op {
+        if let Op::Recipe(call) = &mut self {
+            call.invocation.fails_on_timeout = true;
         }
+        self
     }
 
     /// Identifies the callback of a one-shot watch, so that it replaces an equal one on its path.
@@ -61,7 +60,7 @@ impl Op {
     pub(crate) fn is_single_request(&self) -> bool {
         match self {
             Op::Session(_) | Op::Watch(..) => true,
-            Op::Recipe(call) => call.operation().is_single_request,
+            Op::Recipe(call) => call.entry.is_single_request,
         }
     }
 

@@ -1,7 +1,12 @@
-//! The operations of the recipes. Each has one [`Entry`], from which the SDKs are generated.
+//! The operations of the recipes.
+//!
+//! Each operation has one [`Entry`] with its declaration, from which the SDKs are generated, and its
+//! function. A function takes the arguments from its call by name.
 
 mod barrier;
+pub(crate) mod by_name;
 mod cache;
+mod call;
 mod counter;
 mod election;
 mod entry;
@@ -15,11 +20,12 @@ mod queue;
 mod tree;
 mod view;
 
-pub(crate) use entry::Ordering;
+pub use call::RecipeCall;
 pub use entry::{Entry, Methods};
 use serde::Serialize;
 
 use crate::api::{Arg, Default, Kind, arg, opt};
+use crate::running::Ordering;
 
 /// A group of high-level operations that are built from session requests.
 ///

@@ -81,7 +81,7 @@ pub fn json() -> String {
 mod tests {
     use super::*;
     use crate::api::Kind;
-    use crate::operations::Ordering;
+    use crate::running::Ordering;
 
     fn all_operations() -> impl Iterator<Item = &'static Operation> {
         let recipes = operations::entries().map(|entry| &**entry);

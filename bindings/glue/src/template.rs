@@ -9,8 +9,8 @@ pub use pinfold_recipes::internal::{
 };
 use pinfold_recipes::internal::{JobBatch, Retention};
 
-use crate::argument::task_id;
-use crate::{Error, Op, RecipeCall};
+use crate::invocation::{Invocation, task_id};
+use crate::{Error, Op};
 
 /// The name of the operation that submits calls.
 pub const SUBMIT: &str = "task_submit";
@@ -55,18 +55,18 @@ pub(crate) fn jobs(op: Op) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
     Ok(template.jobs(&calls)?)
 }
 
-pub(crate) fn job_batch(call: &mut RecipeCall) -> Result<JobBatch, Error> {
+pub(crate) fn job_batch(call: &mut Invocation) -> Result<JobBatch, Error> {
     let (template, calls) = calls(call)?;
     Ok(template.batch(&calls, &call.strings("receipts")?, call.boolean("is_many")?)?)
 }
 
-fn submission(op: Op) -> Result<RecipeCall, Error> {
+fn submission(op: Op) -> Result<Invocation, Error> {
     match op {
-        Op::Recipe(call) if call.operation().name == SUBMIT => Ok(call),
+        Op::Recipe(call) if call.entry.name == SUBMIT => Ok(call.invocation),
         _ => Err(Error::invalid_argument(format!("the operation must be {SUBMIT}"))),
     }
 }
 
-fn calls(call: &mut RecipeCall) -> Result<(Template, Arc<[TaskCall]>), Error> {
+fn calls(call: &mut Invocation) -> Result<(Template, Arc<[TaskCall]>), Error> {
     Ok((call.template()?, call.calls()?))
 }

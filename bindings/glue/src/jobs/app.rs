@@ -7,8 +7,8 @@ use pinfold_recipes::{JobId, ScheduleDefinition, from_json};
 
 use super::job::view;
 use super::{described, description};
-use crate::argument::RecipeCall;
-use crate::recipe::not_implemented;
+use crate::invocation::Invocation;
+use crate::operations::by_name::not_implemented;
 use crate::{Error, Value};
 
 pub(crate) enum AppVerb {
@@ -23,7 +23,7 @@ pub(crate) enum AppVerb {
 }
 
 impl AppVerb {
-    pub(super) fn parse(verb: &str, call: &mut RecipeCall) -> Result<AppVerb, Error> {
+    pub(super) fn parse(verb: &str, call: &mut Invocation) -> Result<AppVerb, Error> {
         Ok(match verb {
             "jobs" => AppVerb::Jobs {
                 query: Box::new(query(call)?),
@@ -70,13 +70,13 @@ impl AppVerb {
     }
 }
 
-fn query(call: &mut RecipeCall) -> Result<JobQuery, Error> {
+fn query(call: &mut Invocation) -> Result<JobQuery, Error> {
     let state = call.text("state")?;
     let states = Vec::from_iter((!state.is_empty()).then(|| state.parse()).transpose()?);
     Ok(JobQuery { states, tasks: call.strings("names")?, ..JobQuery::default() })
 }
 
-fn range(call: &mut RecipeCall) -> Result<PageRange, Error> {
+fn range(call: &mut Invocation) -> Result<PageRange, Error> {
     Ok(PageRange {
         after: optional_job(call, "after")?,
         is_descending: call.boolean("newest_first")?,
@@ -84,7 +84,7 @@ fn range(call: &mut RecipeCall) -> Result<PageRange, Error> {
     })
 }
 
-fn optional_job(call: &mut RecipeCall, name: &str) -> Result<Option<JobId>, Error> {
+fn optional_job(call: &mut Invocation, name: &str) -> Result<Option<JobId>, Error> {
     let id = call.text(name)?;
     Ok((!id.is_empty()).then(|| parse_job_id(&id)).transpose()?)
 }

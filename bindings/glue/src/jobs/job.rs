@@ -9,8 +9,8 @@ use pinfold_recipes::internal::{JobChange, JobHandle, JobOutcome, JobStore, Next
 use serde_json::json;
 
 use super::{described, description};
-use crate::argument::RecipeCall;
-use crate::recipe::{not_implemented, task_queue};
+use crate::invocation::Invocation;
+use crate::operations::by_name::{not_implemented, task_queue};
 use crate::value::{Field, Record};
 use crate::{Error, Value};
 
@@ -27,7 +27,7 @@ pub(crate) enum JobVerb {
 }
 
 impl JobVerb {
-    pub(super) fn parse(verb: &str, call: &mut RecipeCall) -> Result<JobVerb, Error> {
+    pub(super) fn parse(verb: &str, call: &mut Invocation) -> Result<JobVerb, Error> {
         Ok(match verb {
             "confirm" => JobVerb::Confirm,
             "result" => {

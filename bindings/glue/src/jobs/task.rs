@@ -8,8 +8,8 @@ use pinfold_recipes::internal::JobStore;
 use pinfold_recipes::internal::inspect::{JobSelection, JobState};
 
 use super::description;
-use crate::argument::RecipeCall;
-use crate::recipe::not_implemented;
+use crate::invocation::Invocation;
+use crate::operations::by_name::not_implemented;
 use crate::{Error, Value};
 
 pub(crate) enum TaskVerb {
@@ -27,7 +27,7 @@ impl TaskVerb {
     pub(super) fn parse(
         verb: &str,
         names: &[String],
-        call: &mut RecipeCall,
+        call: &mut Invocation,
     ) -> Result<TaskVerb, Error> {
         Ok(match verb {
             "pause" => TaskVerb::Pause,
@@ -66,13 +66,13 @@ impl TaskVerb {
 fn selection(
     state: JobState,
     names: &[String],
-    call: &mut RecipeCall,
+    call: &mut Invocation,
 ) -> Result<JobSelection, Error> {
     let jobs = JobSelection::new([state]).names(names);
     Ok(call.strings("error_types")?.into_iter().fold(jobs, JobSelection::error_type))
 }
 
-fn limit(call: &mut RecipeCall) -> Result<TaskLimit, Error> {
+fn limit(call: &mut Invocation) -> Result<TaskLimit, Error> {
     let period = Duration::from_millis(call.milliseconds("period_ms")?);
     let limit = TaskLimit::new().max_running(call.u32("max_running")?);
     Ok(limit.max_starts(call.u32("max_starts")?, period))

@@ -1,13 +1,35 @@
 //! The entry of a recipe operation in the API table.
+//!
+//! An [`Operation`] only becomes an entry by getting its function, so none can lack one.
 
+use std::fmt;
 use std::ops::Deref;
+use std::sync::Arc;
 
+use futures::future::BoxFuture;
+use pinfold_recipes::internal::JobStore;
+use pinfold_recipes::internal::testing::{Agenda, MemoryQueue};
 use serde::{Serialize, Serializer};
 
 use crate::api::Operation;
+use crate::invocation::Invocation;
+use crate::running::{Ordering, Recipes};
+use crate::{Error, Value};
 
-/// A recipe operation, with what the executor and the generators must know about it.
-#[derive(Debug)]
+type Reply = Result<Value, Error>;
+
+/// Answers a lookup of a path in the recipe with a handle, on the calling thread. Returns `None` if
+/// the executor must run the operation.
+type Shortcut = fn(&Recipes, u64, &str) -> Option<Value>;
+
+/// Records what the call with a ticket shows about the application's work. Returns `true` if it has
+/// ended the client's last work.
+type WorkTracker = fn(&Recipes, u64, &Invocation) -> bool;
+
+/// Applies the report of an attempt to the queue of a test mode.
+type MemoryFunction = fn(&mut MemoryQueue, &mut Agenda, Invocation) -> Reply;
+
+/// A recipe operation, with its function and with what the generators must know about it.
 pub struct Entry {
     operation: Operation,
     /// The operation's methods in Python, and also in Node unless it has `node_methods`.
@@ -23,6 +45,10 @@ pub struct Entry {
     /// Whether the operation is one request, which never waits for other clients.
     pub(crate) is_single_request: bool,
     pub(crate) ordering: Ordering,
+    pub(super) run: Run,
+    pub(super) shortcut: Option<Shortcut>,
+    pub(super) work_tracker: Option<WorkTracker>,
+    pub(super) in_memory: Option<MemoryFunction>,
 }
 
 /// The methods through which Python and Node offer an operation. A name is written as in Python,
@@ -40,27 +66,73 @@ pub enum Methods {
     None,
 }
 
-/// How the executor starts and stops an operation. There is no default, so each operation of the
-/// table has to choose.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Ordering {
-    /// Starts in the order of the calls, and stops when it is cancelled or the client closes.
-    Plain,
-    /// Writes to a counter or a queue, other than to return an item. If the caller has a hold, the
-    /// write never moves to a later session.
-    SessionBound,
-    /// Turns something on or off, after the earlier switches of its path. If it is cancelled while
-    /// it waits for them, it is never sent.
-    Switch,
-    /// Starts on the calling thread, because it usually only replaces a value in memory.
-    Inline,
-    /// May continue for a short time while the client closes, because its work would be repeated if
-    /// it were aborted.
-    OutlastsClose,
+/// What runs an operation.
+#[derive(Clone, Copy)]
+pub(super) enum Run {
+    /// A function of a client's recipes.
+    Client(&'static dyn ClientFunction),
+    /// A function of the jobs of an App, which are on the servers or in memory.
+    Store(&'static dyn for<'a> StoreFunction<'a>),
+    /// An arm of `Recipes::run_by_name`.
+    ByName,
+}
+
+/// An async function of a client's recipes. Each future is boxed separately, because a combined
+/// future would always be as large as the largest one.
+pub(super) trait ClientFunction: Sync {
+    fn start(&self, recipes: Arc<Recipes>, call: Invocation) -> BoxFuture<'static, Reply>;
+}
+
+impl<F, R> ClientFunction for F
+where
+    F: Fn(Arc<Recipes>, Invocation) -> R + Sync,
+    R: Future<Output = Reply> + Send + 'static,
+{
+    fn start(&self, recipes: Arc<Recipes>, call: Invocation) -> BoxFuture<'static, Reply> {
+        Box::pin(self(recipes, call))
+    }
+}
+
+/// An async function of the jobs of an App.
+pub(super) trait StoreFunction<'a>: Sync {
+    fn start(&self, store: JobStore<'a>, call: Invocation) -> BoxFuture<'a, Reply>;
+}
+
+impl<'a, F, R> StoreFunction<'a> for F
+where
+    F: Fn(JobStore<'a>, Invocation) -> R + Sync,
+    R: Future<Output = Reply> + Send + 'a,
+{
+    fn start(&self, store: JobStore<'a>, call: Invocation) -> BoxFuture<'a, Reply> {
+        Box::pin(self(store, call))
+    }
 }
 
 impl Operation {
+    /// Returns the entry of an operation that `function` runs on a client.
+    pub(super) const fn runs(
+        self,
+        ordering: Ordering,
+        function: &'static (impl AsyncFn(Arc<Recipes>, Invocation) -> Reply + ClientFunction),
+    ) -> Entry {
+        self.into_entry(ordering, Run::Client(function))
+    }
+
+    /// Returns the entry of an App's operation, which a client and the test modes share. Its first
+    /// argument must be the root.
+    pub(super) const fn runs_on_store(
+        self,
+        ordering: Ordering,
+        function: &'static (impl AsyncFn(JobStore<'_>, Invocation) -> Reply + for<'a> StoreFunction<'a>),
+    ) -> Entry {
+        self.into_entry(ordering, Run::Store(function))
+    }
+
     pub(super) const fn ordered(self, ordering: Ordering) -> Entry {
+        self.into_entry(ordering, Run::ByName)
+    }
+
+    const fn into_entry(self, ordering: Ordering, run: Run) -> Entry {
         Entry {
             operation: self,
             methods: Methods::Derived,
@@ -70,6 +142,10 @@ impl Operation {
             ends_handle: false,
             is_single_request: false,
             ordering,
+            run,
+            shortcut: None,
+            work_tracker: None,
+            in_memory: None,
         }
     }
 }
@@ -106,6 +182,18 @@ impl Entry {
     pub(super) const fn single_request(self) -> Entry {
         Entry { is_single_request: true, ..self }
     }
+
+    pub(super) const fn shortcut(self, shortcut: Shortcut) -> Entry {
+        Entry { shortcut: Some(shortcut), ..self }
+    }
+
+    pub(super) const fn tracks_work(self, tracker: WorkTracker) -> Entry {
+        Entry { work_tracker: Some(tracker), ..self }
+    }
+
+    pub(super) const fn in_memory(self, function: MemoryFunction) -> Entry {
+        Entry { in_memory: Some(function), ..self }
+    }
 }
 
 impl Deref for Entry {
@@ -113,6 +201,12 @@ impl Deref for Entry {
 
     fn deref(&self) -> &Operation {
         &self.operation
+    }
+}
+
+impl fmt::Debug for Entry {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.operation.fmt(formatter)
     }
 }
 

@@ -1,0 +1,123 @@
+//! Dispatches the operations whose entries have no function.
+
+mod barrier;
+mod claim;
+mod election;
+mod group;
+mod lock;
+mod master;
+mod partitioner;
+mod persistent_node;
+mod provide;
+mod queue;
+mod retention;
+mod schedule;
+pub(crate) mod task_queue;
+mod tree;
+mod view;
+mod worker;
+
+use std::sync::Arc;
+
+use futures::FutureExt;
+use futures::future::{BoxFuture, ready};
+use pinfold_recipes::internal::JobStore;
+use pinfold_recipes::internal::testing::{self, Agenda};
+use worker::{is_job_report, outcome};
+
+use super::{RECIPES, Recipe};
+use crate::invocation::{Invocation, task_id};
+use crate::jobs::AppOperation;
+use crate::running::Recipes;
+use crate::{Error, Value};
+
+impl Invocation {
+    fn recipe(&self) -> &'static str {
+        let name = self.operation.name;
+        let lists = |recipe: &&Recipe| recipe.operations.iter().any(|entry| entry.name == name);
+        let starts = |recipe: &&Recipe| name.starts_with(recipe.name);
+        let recipe = RECIPES.iter().find(lists).or_else(|| RECIPES.iter().find(starts));
+        recipe.map_or("app", |recipe| recipe.name)
+    }
+
+    pub(crate) fn verb(&self) -> &'static str {
+        let name = self.operation.name;
+        name.strip_prefix(self.recipe()).and_then(|rest| rest.strip_prefix('_')).unwrap_or(name)
+    }
+}
+
+pub(super) fn run_in_memory(
+    queue: &mut testing::MemoryQueue,
+    agenda: &mut Agenda,
+    mut call: Invocation,
+) -> Result<Value, Error> {
+    if call.recipe() != "app" {
+        return report(queue, agenda, call);
+    }
+    let reply =
+        AppOperation::parse(&mut call)?.run(&mut JobStore::Memory(queue, agenda)).now_or_never();
+    reply.unwrap_or_else(|| Err(Error::panic("an operation in memory has tried to wait")))
+}
+
+/// Applies the report of a running attempt.
+fn report(
+    queue: &mut testing::MemoryQueue,
+    agenda: &mut Agenda,
+    mut call: Invocation,
+) -> Result<Value, Error> {
+    let job = task_id(&call.text("task")?)?;
+    match call.operation.name {
+        "worker_progress" => queue.report(&job, call.number("token")?, call.bytes("data")?),
+        "worker_complete" | "worker_settle" => {
+            queue.finish(agenda, &job, call.number("token")?, outcome(call.verb(), &mut call)?);
+        }
+        _ => return Err(not_implemented(&call)),
+    }
+    Ok(Value::Done)
+}
+
+impl Recipes {
+    /// Dispatches an operation to its recipe's module. Each future is boxed separately, because a
+    /// combined future would always be as large as the largest one.
+    pub(super) fn run_by_name(
+        self: &Arc<Self>,
+        call: Invocation,
+    ) -> BoxFuture<'_, Result<Value, Error>> {
+        let (ticket, verb) = (call.ticket, call.verb());
+        match call.recipe() {
+            "app" => self.run_app(call).boxed(),
+            "election" => self.run_election(ticket, verb, call).boxed(),
+            "lock" => self.run_lock(ticket, call).boxed(),
+            "barrier" => self.run_barrier(ticket, call).boxed(),
+            "counter" => self.run_counter(call).boxed(),
+            "group" => self.run_group(ticket, verb, call).boxed(),
+            "cache" if view::is_view_operation(verb) => self.run_view(ticket, verb, call).boxed(),
+            "cache" => self.run_cache(ticket, verb, call).boxed(),
+            "tree" => self.run_tree(verb, call).boxed(),
+            "persistent_node" => self.run_persistent_node(ticket, verb, call).boxed(),
+            "partitioner" => self.run_partitioner(ticket, verb, call).boxed(),
+            "queue" => self.run_queue(verb, call).boxed(),
+            "locking_queue" => self.run_locking_queue(ticket, verb, call).boxed(),
+            "task_queue" => self.run_task_queue(ticket, verb, call).boxed(),
+            "retention" => self.run_retention(call).boxed(),
+            "schedule" => self.run_schedule(verb, call).boxed(),
+            "claim" => self.run_claim(ticket, call).boxed(),
+            "master" => self.run_master(ticket, verb, call).boxed(),
+            "worker" if verb == "provide" => self.run_provide(call).boxed(),
+            "worker" if is_job_report(verb) => self.run_job_report(verb, call).boxed(),
+            "worker" => self.run_worker(ticket, verb, call).boxed(),
+            _ => ready(Err(not_implemented(&call))).boxed(),
+        }
+    }
+
+    async fn run_app(&self, mut call: Invocation) -> Result<Value, Error> {
+        let queue = self.task_queue(&mut call)?;
+        AppOperation::parse(&mut call)?.run(&mut JobStore::Servers(&queue)).await
+    }
+}
+
+/// Returns the error for an operation that is in the API table but not implemented. This indicates
+/// a bug in this crate.
+pub(crate) fn not_implemented(call: &Invocation) -> Error {
+    Error::panic(format!("recipe operation {} is not implemented", call.operation.name))
+}
