@@ -13,7 +13,6 @@ mod queue;
 mod retention;
 mod schedule;
 pub(crate) mod task_queue;
-mod tree;
 mod view;
 mod worker;
 
@@ -93,7 +92,6 @@ impl Recipes {
             "group" => self.run_group(ticket, verb, call).boxed(),
             "cache" if view::is_view_operation(verb) => self.run_view(ticket, verb, call).boxed(),
             "cache" => self.run_cache(ticket, verb, call).boxed(),
-            "tree" => self.run_tree(verb, call).boxed(),
             "persistent_node" => self.run_persistent_node(ticket, verb, call).boxed(),
             "partitioner" => self.run_partitioner(ticket, verb, call).boxed(),
             "queue" => self.run_queue(verb, call).boxed(),

@@ -1,7 +1,11 @@
 //! Recursive operations that create a path, or delete or copy a subtree.
 
+use pinfold_recipes::{copy_tree, delete_tree, ensure_path, put_data};
+
+use crate::Value;
 use crate::api::{Kind, Operation, PATH, arg};
-use crate::operations::{Entry, Ordering};
+use crate::operations::Entry;
+use crate::running::Ordering;
 
 pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
@@ -12,7 +16,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["NO_AUTH"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        ensure_path(&recipes.session, &call.text("path")?).await?;
+        Ok(Value::Done)
+    })
     .methods(&["ensure_path"]),
     Operation {
         name: "tree_put",
@@ -25,7 +32,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT", "NO_AUTH", "NO_CHILDREN_FOR_EPHEMERALS"],
     }
-    .ordered(Ordering::Switch)
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        put_data(&recipes.session, &call.text("path")?, call.bytes("data")?).await?;
+        Ok(Value::Done)
+    })
     .methods(&["put_data"]),
     Operation {
         name: "tree_delete",
@@ -37,7 +47,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT", "NO_AUTH", "NOT_EMPTY"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        delete_tree(&recipes.session, &call.text("path")?).await?;
+        Ok(Value::Done)
+    })
     .methods(&["delete_tree"]),
     Operation {
         name: "tree_copy",
@@ -53,6 +66,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT", "NODE_EXISTS", "NO_AUTH", "NO_NODE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        copy_tree(&recipes.session, &call.text("path")?, &call.text("to")?).await?;
+        Ok(Value::Done)
+    })
     .methods(&["copy_tree"]),
 ];
