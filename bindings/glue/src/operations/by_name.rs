@@ -88,7 +88,6 @@ impl Recipes {
             "election" => self.run_election(ticket, verb, call).boxed(),
             "lock" => self.run_lock(ticket, call).boxed(),
             "barrier" => self.run_barrier(ticket, call).boxed(),
-            "counter" => self.run_counter(call).boxed(),
             "group" => self.run_group(ticket, verb, call).boxed(),
             "cache" if view::is_view_operation(verb) => self.run_view(ticket, verb, call).boxed(),
             "cache" => self.run_cache(ticket, verb, call).boxed(),

@@ -1,7 +1,14 @@
 //! Operations on counters.
 
+use std::sync::Arc;
+
+use pinfold_recipes::Counter;
+
 use crate::api::{Kind, Operation, PATH, arg};
-use crate::operations::{Entry, Ordering};
+use crate::invocation::Invocation;
+use crate::operations::Entry;
+use crate::running::{Ordering, Recipes};
+use crate::{Error, Value};
 
 pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
@@ -11,7 +18,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "number",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        Ok(Value::Number(recipes.counter(&mut call)?.get().await?))
+    }),
     Operation {
         name: "counter_add",
         doc: "Adds to the counter and returns the new value. The addition is applied exactly once, \
@@ -23,7 +32,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "number",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::SessionBound),
+    .runs(Ordering::SessionBound, &async |recipes, mut call| {
+        Ok(Value::Number(recipes.counter(&mut call)?.add(call.number("addend")?).await?))
+    }),
     Operation {
         name: "counter_set",
         doc: "Sets the counter, regardless of its current value.",
@@ -31,7 +42,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::SessionBound),
+    .runs(Ordering::SessionBound, &async |recipes, mut call| {
+        recipes.counter(&mut call)?.set(call.number("number")?).await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "counter_compare_and_set",
         doc: "Sets the counter if its current value equals `expected`. Returns whether the counter \
@@ -44,5 +58,17 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "truth",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::SessionBound),
+    .runs(Ordering::SessionBound, &async |recipes, mut call| {
+        let expected = call.number("expected")?;
+        let number = call.number("number")?;
+        Ok(Value::Bool(recipes.counter(&mut call)?.compare_and_set(expected, number).await?))
+    }),
 ];
+
+impl Recipes {
+    fn counter(&self, call: &mut Invocation) -> Result<Arc<Counter>, Error> {
+        Ok(self
+            .counters
+            .get_or_create(call.text("path")?, |path| Counter::new(self.session.clone(), path)))
+    }
+}

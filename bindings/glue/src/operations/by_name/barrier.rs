@@ -55,31 +55,7 @@ impl Recipes {
         Ok(Value::Done)
     }
 
-    pub(super) async fn run_counter(&self, mut call: Invocation) -> Result<Value, Error> {
-        let counter = self.counter(&mut call)?;
-        match call.operation.name {
-            "counter_get" => Ok(Value::Number(counter.get().await?)),
-            "counter_add" => Ok(Value::Number(counter.add(call.number("addend")?).await?)),
-            "counter_set" => {
-                counter.set(call.number("number")?).await?;
-                Ok(Value::Done)
-            }
-            "counter_compare_and_set" => {
-                let expected = call.number("expected")?;
-                let number = call.number("number")?;
-                Ok(Value::Bool(counter.compare_and_set(expected, number).await?))
-            }
-            _ => Err(not_implemented(&call)),
-        }
-    }
-
     fn barrier(&self, call: &mut Invocation) -> Result<Barrier, Error> {
         Ok(Barrier::new(self.session.clone(), &call.text("path")?))
-    }
-
-    fn counter(&self, call: &mut Invocation) -> Result<Arc<Counter>, Error> {
-        Ok(self
-            .counters
-            .get_or_create(call.text("path")?, |path| Counter::new(self.session.clone(), path)))
     }
 }
