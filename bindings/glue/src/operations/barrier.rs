@@ -1,7 +1,13 @@
 //! Operations on barriers and double barriers.
 
+use pinfold_client as core;
+use pinfold_recipes::{Barrier, DoubleBarrier, Round};
+
 use crate::api::{Kind, Operation, PATH, arg};
-use crate::operations::{Entry, HANDLE, Ordering};
+use crate::invocation::Invocation;
+use crate::operations::{Entry, HANDLE};
+use crate::running::{Ordering, Recipe, Recipes};
+use crate::{Error, RecipeEvent, RecipeEventKind, Value};
 
 pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
@@ -13,7 +19,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &[],
     }
-    .ordered(Ordering::Switch),
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        recipes.barrier(&mut call)?.set().await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "barrier_remove",
         doc: "Removes the barrier, unblocking every client that waits on it. Does nothing if the \
@@ -22,7 +31,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &[],
     }
-    .ordered(Ordering::Switch),
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        recipes.barrier(&mut call)?.remove().await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "barrier_is_set",
         doc: "Returns whether the barrier is set.",
@@ -30,7 +42,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "truth",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        Ok(Value::Bool(recipes.barrier(&mut call)?.is_set().await?))
+    }),
     Operation {
         name: "barrier_wait",
         doc: "Waits until the barrier is removed. Completes immediately if the barrier is not set.",
@@ -38,7 +52,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLOSED", "CANCELLED"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        recipes.barrier(&mut call)?.wait().await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "double_barrier_enter",
         doc: "Enters a double barrier and waits until `members` clients have entered. These \
@@ -57,7 +74,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "recipe",
         errors: &["CLAIM_LOST", "INVALID_ARGUMENT", "CLOSED", "CANCELLED"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let members = call.u32("members")?;
+        let barrier = DoubleBarrier::new(recipes.session.clone(), &call.text("path")?, members);
+        Ok(recipes.register(call.ticket, barrier.enter().await?))
+    })
     .methods(&["DoubleBarrier.enter"]),
     Operation {
         name: "double_barrier_leave",
@@ -67,7 +88,33 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        recipes.release::<Round>(call.ticket, call.handle()?).await
+    })
     .methods(&["Round.leave"])
     .ends_handle(),
 ];
+
+impl Recipe for Round {
+    const DESCRIPTION: &'static str = "a double barrier round";
+    const ENDS_ON_LOSS: bool = true;
+
+    fn is_held(&self) -> bool {
+        self.is_in()
+    }
+
+    async fn next(&self) -> Option<RecipeEvent> {
+        let reason = self.lost().await;
+        Some(RecipeEvent { reason, ..RecipeEvent::of(RecipeEventKind::Lost) })
+    }
+
+    async fn end(self) -> Result<(), core::Error> {
+        self.leave().await
+    }
+}
+
+impl Recipes {
+    fn barrier(&self, call: &mut Invocation) -> Result<Barrier, Error> {
+        Ok(Barrier::new(self.session.clone(), &call.text("path")?))
+    }
+}

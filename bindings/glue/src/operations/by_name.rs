@@ -1,6 +1,5 @@
 //! Dispatches the operations whose entries have no function.
 
-mod barrier;
 mod claim;
 mod election;
 mod group;
@@ -87,7 +86,6 @@ impl Recipes {
             "app" => self.run_app(call).boxed(),
             "election" => self.run_election(ticket, verb, call).boxed(),
             "lock" => self.run_lock(ticket, call).boxed(),
-            "barrier" => self.run_barrier(ticket, call).boxed(),
             "group" => self.run_group(ticket, verb, call).boxed(),
             "cache" if view::is_view_operation(verb) => self.run_view(ticket, verb, call).boxed(),
             "cache" => self.run_cache(ticket, verb, call).boxed(),
