@@ -3,7 +3,6 @@
 mod claim;
 mod election;
 mod group;
-mod lock;
 mod master;
 mod partitioner;
 mod persistent_node;
@@ -85,7 +84,6 @@ impl Recipes {
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
             "election" => self.run_election(ticket, verb, call).boxed(),
-            "lock" => self.run_lock(ticket, call).boxed(),
             "group" => self.run_group(ticket, verb, call).boxed(),
             "cache" if view::is_view_operation(verb) => self.run_view(ticket, verb, call).boxed(),
             "cache" => self.run_cache(ticket, verb, call).boxed(),

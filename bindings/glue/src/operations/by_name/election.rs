@@ -8,9 +8,9 @@ use pinfold_recipes::{ElectionLayout, Leader, LeaderElection, Leadership, Observ
 use pinfold_system::internal::lock;
 use tokio::sync::{Mutex, watch};
 
-use super::lock::participants;
 use super::{Recipes, not_implemented};
 use crate::invocation::Invocation;
+use crate::operations::lock::participants;
 use crate::running::{Held, Resource};
 use crate::running::{Recipe, Running};
 use crate::value::{Field, Record};

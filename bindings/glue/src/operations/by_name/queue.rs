@@ -6,9 +6,9 @@
 use pinfold_client as core;
 use pinfold_recipes::{LockingQueue, QueueItem};
 
-use super::lock::acquire_within_wait;
 use super::{Recipes, not_implemented};
 use crate::invocation::Invocation;
+use crate::operations::lock::acquire_within_wait;
 use crate::running::{Held, Resource};
 use crate::value::{Field, Record};
 use crate::{Error, Value};
