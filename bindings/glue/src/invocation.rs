@@ -77,9 +77,9 @@ impl Invocation {
         self.peek(name).and_then(Argument::number) == Some(number)
     }
 
-    /// Returns the handle in the argument called `name`, without taking it.
-    pub(crate) fn peek_handle(&self, name: &str) -> Option<u64> {
-        self.peek(name).and_then(Argument::number).map(i64::cast_unsigned)
+    /// Returns the handle in the argument called `name` without taking it, or 0 if it has none.
+    pub(crate) fn peek_handle(&self, name: &str) -> u64 {
+        self.peek(name).and_then(Argument::number).map_or(0, i64::cast_unsigned)
     }
 
     /// Returns `true` if the argument called `name` is the empty string, without taking it.

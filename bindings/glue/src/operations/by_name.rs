@@ -1,7 +1,6 @@
 //! Dispatches the operations whose entries have no function.
 
 mod claim;
-mod election;
 mod group;
 mod master;
 mod partitioner;
@@ -83,7 +82,6 @@ impl Recipes {
         let (ticket, verb) = (call.ticket, call.verb());
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
-            "election" => self.run_election(ticket, verb, call).boxed(),
             "group" => self.run_group(ticket, verb, call).boxed(),
             "cache" if view::is_view_operation(verb) => self.run_view(ticket, verb, call).boxed(),
             "cache" => self.run_cache(ticket, verb, call).boxed(),

@@ -30,18 +30,10 @@ impl Recipes {
 
     /// Records what the operation `ticket` shows about running work. Returns `true` if it has ended
     /// the client's last work.
-    pub(crate) fn track_work(&self, ticket: u64, call: &Invocation) -> bool {
-        let handle = |name| call.peek_handle(name).unwrap_or_default();
+    pub(crate) fn track_work(&self, call: &Invocation) -> bool {
         match call.operation.name {
-            "election_begin_work" => {
-                self.begin_work(ticket, 0, &[handle("recipe")]);
-                false
-            }
-            "election_end_work" => self.end_work(handle("work")),
-            "partitioner_end_item" => self.end_work(handle("hold")),
-            "election_next_term" | "election_end_terms" | "partitioner_end_run" => {
-                self.end_works_of(handle("recipe"))
-            }
+            "partitioner_end_item" => self.end_work(call.peek_handle("hold")),
+            "partitioner_end_run" => self.end_works_of(call.peek_handle("recipe")),
             _ => false,
         }
     }
