@@ -10,7 +10,6 @@ mod queue;
 mod retention;
 mod schedule;
 pub(crate) mod task_queue;
-mod view;
 mod worker;
 
 use std::sync::Arc;
@@ -83,8 +82,6 @@ impl Recipes {
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
             "group" => self.run_group(ticket, verb, call).boxed(),
-            "cache" if view::is_view_operation(verb) => self.run_view(ticket, verb, call).boxed(),
-            "cache" => self.run_cache(ticket, verb, call).boxed(),
             "persistent_node" => self.run_persistent_node(ticket, verb, call).boxed(),
             "partitioner" => self.run_partitioner(ticket, verb, call).boxed(),
             "queue" => self.run_queue(verb, call).boxed(),

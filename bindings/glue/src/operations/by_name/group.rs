@@ -64,68 +64,6 @@ impl Recipe for Members {
     }
 }
 
-/// A running tree cache.
-struct Cache {
-    tree: TreeCache,
-    /// Whether the binding fetches changes with `cache_next` instead of receiving them as events.
-    is_polled: bool,
-}
-
-impl Cache {
-    /// Answers a lookup. Returns `None` for any other operation.
-    fn look_up(&self, operation: &str, path: &str) -> Option<Value> {
-        match operation {
-            "cache_get" => Some(cached_value(self.tree.get(path))),
-            "cache_children" => Some(Value::Paths(self.tree.children(path))),
-            _ => None,
-        }
-    }
-
-    /// Waits for the next change. Returns `None` once the cache has stopped.
-    async fn change(&self) -> Option<RecipeEvent> {
-        let node = |kind, path, node: CachedNode| RecipeEvent {
-            path,
-            payload: node.data,
-            token: node.stat.mzxid,
-            ..RecipeEvent::of(kind)
-        };
-        let event = tokio::select! {
-            biased;
-            () = self.tree.renewed() => return Some(RecipeEvent::of(Kind::SessionRenewed)),
-            event = self.tree.next() => event?,
-        };
-        Some(match event {
-            CacheEvent::Added { path, node: cached } => node(Kind::NodeAdded, path, cached),
-            CacheEvent::Changed { path, node: cached } => node(Kind::NodeChanged, path, cached),
-            CacheEvent::Removed { path } => {
-                RecipeEvent { path, ..RecipeEvent::of(Kind::NodeRemoved) }
-            }
-            CacheEvent::Initialized => RecipeEvent::of(Kind::Initialized),
-        })
-    }
-
-    /// Waits for the next change, and fails once the cache has stopped.
-    async fn change_or_error(&self) -> Result<RecipeEvent, Error> {
-        self.change().await.ok_or_else(|| self.tree.error().map_or_else(Error::closed, Error::from))
-    }
-}
-
-impl Recipe for Cache {
-    const DESCRIPTION: &'static str = "a cache";
-
-    async fn next(&self) -> Option<RecipeEvent> {
-        if self.is_polled { std::future::pending().await } else { self.change().await }
-    }
-
-    async fn end(self) -> Result<(), core::Error> {
-        self.tree.error().map_or(Ok(()), Err)
-    }
-}
-
-pub(super) fn cached_value(node: Option<CachedNode>) -> Value {
-    node.map_or(Value::Null, |node| Value::Data { data: Some(node.data), stat: node.stat })
-}
-
 impl Recipes {
     pub(super) async fn run_group(
         &self,
@@ -175,62 +113,6 @@ impl Recipes {
             "ignore" => self.stop::<Members>(call.handle()?).await,
             _ => Err(not_implemented(&call)),
         }
-    }
-
-    pub(super) async fn run_cache(
-        &self,
-        ticket: u64,
-        verb: &str,
-        mut call: Invocation,
-    ) -> Result<Value, Error> {
-        match verb {
-            "start" => {
-                let path = call.text("path")?;
-                let max_depth = usize::try_from(call.number("max_depth")?).ok();
-                let tree = TreeCache::start(self.session.clone(), &path, max_depth)?;
-                wait_until_loaded(&tree, &self.session).await?;
-                self.register(ticket, Cache { tree, is_polled: call.boolean("asked")? });
-                Ok(Value::Recipe(ticket))
-            }
-            "next" => {
-                let recipe = call.handle()?;
-                let wait_ms = u64::try_from(call.number("wait_ms")?).ok();
-                let cache = self.find::<Cache>(recipe)?;
-                let change = cache.wait(recipe, async |cache| match wait_ms {
-                    None => Some(cache.change_or_error().await),
-                    Some(wait_ms) => {
-                        timeout(Duration::from_millis(wait_ms), cache.change_or_error()).await.ok()
-                    }
-                });
-                match change.await? {
-                    None if call.fails_on_timeout => Err(Error::wait_timed_out()),
-                    None => Ok(Value::Null),
-                    Some(change) => Ok(Value::Record(change?.into())),
-                }
-            }
-            "get" | "children" => {
-                let recipe = call.handle()?;
-                let cache = self.find::<Cache>(recipe)?.borrow(recipe).await?;
-                if let Some(error) = cache.tree.error() {
-                    return Err(error.into());
-                }
-                let path = call.text("path")?;
-                cache.look_up(call.operation.name, &path).ok_or_else(|| not_implemented(&call))
-            }
-            "stop" => self.stop_with(call.handle()?, async |_: Cache| Ok(())).await,
-            _ => Err(not_implemented(&call)),
-        }
-    }
-
-    /// Answers a cache lookup on the calling thread. Returns `None` if the executor must run it.
-    ///
-    /// A reply can wake its caller before the cache has applied the preceding event. Answering
-    /// at that moment would often return a znode that the caller has just deleted.
-    pub(crate) fn try_lookup(&self, operation: &str, recipe: u64, path: &str) -> Option<Value> {
-        self.find::<Cache>(recipe).ok()?.try_inspect(|cache| {
-            let is_current = is_cache_idle(&cache.tree) && cache.tree.error().is_none();
-            if is_current { cache.look_up(operation, path) } else { None }
-        })?
     }
 
     fn group(&self, call: &mut Invocation) -> Result<Group, Error> {
