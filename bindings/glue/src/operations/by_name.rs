@@ -1,7 +1,6 @@
 //! Dispatches the operations whose entries have no function.
 
 mod claim;
-mod group;
 mod master;
 mod partitioner;
 mod persistent_node;
@@ -81,7 +80,6 @@ impl Recipes {
         let (ticket, verb) = (call.ticket, call.verb());
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
-            "group" => self.run_group(ticket, verb, call).boxed(),
             "persistent_node" => self.run_persistent_node(ticket, verb, call).boxed(),
             "partitioner" => self.run_partitioner(ticket, verb, call).boxed(),
             "queue" => self.run_queue(verb, call).boxed(),

@@ -1,7 +1,14 @@
 //! Operations on groups.
 
-use crate::api::{Default, Kind, Operation, PATH, arg, opt};
-use crate::operations::{Entry, HANDLE, Ordering};
+use pinfold_client as core;
+use pinfold_recipes::{Group, GroupEvent, Member, Members, Membership};
+
+use crate::api::{Default as DefaultValue, Kind, Operation, PATH, arg, opt};
+use crate::invocation::Invocation;
+use crate::operations::{Entry, HANDLE};
+use crate::running::{Ordering, Recipe, Recipes};
+use crate::value::{Field, Record};
+use crate::{Error, RecipeEvent, RecipeEventKind, Value};
 
 pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
@@ -16,20 +23,32 @@ pub(crate) static OPERATIONS: &[Entry] = &[
             opt(
                 "data",
                 Kind::Bytes,
-                Default::Empty,
+                DefaultValue::Empty,
                 "Data that other clients can read about this member.",
             ),
             opt(
                 "capacity",
                 Kind::U32,
-                Default::Number(1),
+                DefaultValue::Number(1),
                 "The amount of work that this member can take, relative to the other members.",
             ),
         ],
         result: "hold",
         errors: &["INVALID_ARGUMENT", "CLOSED", "CANCELLED"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let id = call.text("id")?;
+        let data = call.bytes("data")?;
+        let capacity = call.u32("capacity")?;
+        let membership = recipes.group(&mut call)?.join(&id, data, capacity).await?;
+        let record = Record::new([
+            ("recipe", Field::Handle(call.ticket)),
+            ("token", Field::Long(membership.token())),
+            ("path", Field::Text(membership.path().to_owned())),
+        ]);
+        recipes.register(call.ticket, membership);
+        Ok(Value::Record(record))
+    }),
     Operation {
         name: "group_update",
         doc: "Replaces the data of this member. Calls that wait for an earlier one share one write \
@@ -38,7 +57,13 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let data = call.bytes("data")?;
+        let update = async |membership: &Membership| membership.update(data).await;
+        recipes.find::<Membership>(recipe)?.write(recipe, update).await??;
+        Ok(Value::Done)
+    })
     .methods(&["Membership.update"]),
     Operation {
         name: "group_leave",
@@ -50,7 +75,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        recipes.release::<Membership>(call.ticket, call.handle()?).await
+    })
     .methods(&["Membership.leave"])
     .ends_handle(),
     Operation {
@@ -60,7 +87,18 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "members",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let record = |member: Member| {
+            Record::new([
+                ("id", Field::Text(member.id)),
+                ("data", Field::Bytes(member.data)),
+                ("capacity", Field::Int(member.capacity)),
+                ("token", Field::Long(member.token)),
+            ])
+        };
+        let members = recipes.group(&mut call)?.members().await?;
+        Ok(Value::Records(members.into_iter().map(record).collect()))
+    }),
     Operation {
         name: "group_watch",
         doc: "Starts watching a group.{events: The returned {handle} {emits} `member_joined` for \
@@ -72,7 +110,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "recipe",
         errors: &[],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let members = recipes.group(&mut call)?.watch()?;
+        Ok(recipes.register(call.ticket, members))
+    })
     .needs_listener(),
     Operation {
         name: "group_ignore",
@@ -81,8 +122,63 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| recipes.stop::<Members>(call.handle()?).await)
     .methods(&["Members.close"])
     .in_node(&["EventStream.close"])
     .ends_handle(),
 ];
+
+impl Recipe for Membership {
+    const DESCRIPTION: &'static str = "a group membership";
+    const ENDS_ON_LOSS: bool = true;
+
+    fn is_held(&self) -> bool {
+        self.is_member()
+    }
+
+    async fn next(&self) -> Option<RecipeEvent> {
+        let reason = self.lost().await;
+        Some(RecipeEvent { reason, ..RecipeEvent::of(RecipeEventKind::Lost) })
+    }
+
+    async fn end(self) -> Result<(), core::Error> {
+        self.leave().await
+    }
+}
+
+impl Recipe for Members {
+    const DESCRIPTION: &'static str = "a group watch";
+
+    async fn next(&self) -> Option<RecipeEvent> {
+        let member = |kind, member: Member| RecipeEvent {
+            worker: member.id,
+            payload: member.data,
+            token: member.token,
+            attempt: member.capacity,
+            ..RecipeEvent::of(kind)
+        };
+        let event = tokio::select! {
+            biased;
+            () = self.renewed() => return Some(RecipeEvent::of(RecipeEventKind::SessionRenewed)),
+            event = Members::next(self) => event?,
+        };
+        Some(match event {
+            GroupEvent::Joined(joined) => member(RecipeEventKind::MemberJoined, joined),
+            GroupEvent::Updated(updated) => member(RecipeEventKind::MemberUpdated, updated),
+            GroupEvent::Left { id } => {
+                RecipeEvent { worker: id, ..RecipeEvent::of(RecipeEventKind::MemberLeft) }
+            }
+            GroupEvent::Initialized => RecipeEvent::of(RecipeEventKind::Initialized),
+        })
+    }
+
+    async fn end(self) -> Result<(), core::Error> {
+        self.error().map_or(Ok(()), Err)
+    }
+}
+
+impl Recipes {
+    fn group(&self, call: &mut Invocation) -> Result<Group, Error> {
+        Ok(Group::new(self.session.clone(), &call.text("path")?))
+    }
+}
