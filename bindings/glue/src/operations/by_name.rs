@@ -3,7 +3,6 @@
 mod claim;
 mod master;
 mod partitioner;
-mod persistent_node;
 mod provide;
 mod queue;
 mod retention;
@@ -80,7 +79,6 @@ impl Recipes {
         let (ticket, verb) = (call.ticket, call.verb());
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
-            "persistent_node" => self.run_persistent_node(ticket, verb, call).boxed(),
             "partitioner" => self.run_partitioner(ticket, verb, call).boxed(),
             "queue" => self.run_queue(verb, call).boxed(),
             "locking_queue" => self.run_locking_queue(ticket, verb, call).boxed(),

@@ -1,7 +1,14 @@
 //! Operations on persistent nodes, which recreate a znode whenever it disappears.
 
+use pinfold_client as core;
+use pinfold_recipes::{NodeEvent, NodeMode, PersistentNode};
+
 use crate::api::{Default, Kind, Operation, PATH, arg, opt};
-use crate::operations::{Entry, HANDLE, Ordering};
+use crate::invocation::Invocation;
+use crate::operations::{Entry, HANDLE};
+use crate::running::{Ordering, Recipe};
+use crate::value::{Field, Record};
+use crate::{Error, Outcome, RecipeEvent, RecipeEventKind, Value};
 
 pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
@@ -31,7 +38,12 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "recipe",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let path = call.text("path")?;
+        let data = call.bytes("data")?;
+        let node = PersistentNode::start(&recipes.session, &path, data, mode(&mut call)?)?;
+        Ok(recipes.register(call.ticket, node))
+    })
     .methods(&["persistent_node"])
     .in_node(&["PersistentNode.start"]),
     Operation {
@@ -41,7 +53,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "kept_node",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        recipes.find::<PersistentNode>(recipe)?.wait(recipe, wait_until_created).await?
+    }),
     Operation {
         name: "persistent_node_now",
         doc: "Returns the path and `czxid` of the znode, or {null} if the znode is not known to \
@@ -50,7 +65,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "nullable_kept_node",
         errors: &["INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let node = recipes.find::<PersistentNode>(recipe)?.borrow(recipe).await?;
+        Ok(node.now().map_or(Value::Null, |(path, token)| record(path, token)))
+    }),
     Operation {
         name: "persistent_node_set",
         doc: "Waits until the znode exists, then sets its data. The recipe also uses the new data \
@@ -60,7 +79,18 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let node = recipes.find::<PersistentNode>(recipe)?;
+        let data = call.bytes("data")?;
+        let written = node.write(recipe, async |node| node.set(data).await).await;
+        // Like every call that a close interrupts, this one fails with `INVALID_HANDLE`.
+        written.map_err(|_| Error {
+            outcome: Outcome::MaybeApplied,
+            ..Error::invalid_handle(recipe, PersistentNode::DESCRIPTION)
+        })??;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "persistent_node_close",
         doc: "Stops maintaining the znode. An ephemeral znode is deleted before the call \
@@ -69,6 +99,61 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        recipes.stop::<PersistentNode>(call.handle()?).await
+    })
     .ends_handle(),
 ];
+
+impl Recipe for PersistentNode {
+    const DESCRIPTION: &'static str = "a persistent node";
+
+    /// A write waits for the znode, whose path another session can occupy for any time.
+    fn is_write_bounded(&self) -> bool {
+        self.now().is_some()
+    }
+
+    async fn next(&self) -> Option<RecipeEvent> {
+        Some(match PersistentNode::next(self).await? {
+            NodeEvent::Kept { path, token } => {
+                RecipeEvent { path, token, ..RecipeEvent::of(RecipeEventKind::NodeKept) }
+            }
+            NodeEvent::Gone { reason } => {
+                RecipeEvent { reason, ..RecipeEvent::of(RecipeEventKind::NodeGone) }
+            }
+            NodeEvent::Waiting { owner } => {
+                RecipeEvent { token: owner, ..RecipeEvent::of(RecipeEventKind::NodeWaiting) }
+            }
+        })
+    }
+
+    async fn end(self) -> Result<(), core::Error> {
+        self.close().await
+    }
+}
+
+async fn wait_until_created(node: &PersistentNode) -> Result<Value, Error> {
+    loop {
+        node.kept().await?;
+        // The znode may already have been deleted again.
+        if let Some((path, token)) = node.now() {
+            return Ok(record(path, token));
+        }
+    }
+}
+
+fn record(path: String, token: i64) -> Value {
+    Value::Record(Record::new([("path", Field::Text(path)), ("token", Field::Long(token))]))
+}
+
+/// Parses the `mode` argument. A persistent node supports only three of the create modes.
+fn mode(call: &mut Invocation) -> Result<NodeMode, Error> {
+    match call.number("mode")? {
+        0 => Ok(NodeMode::Persistent),
+        1 => Ok(NodeMode::Ephemeral),
+        3 => Ok(NodeMode::EphemeralSequential),
+        _ => Err(Error::invalid_argument(
+            "the mode of a persistent node must be ephemeral, ephemeral_sequential or persistent",
+        )),
+    }
+}
