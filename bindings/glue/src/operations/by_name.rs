@@ -2,7 +2,6 @@
 
 mod claim;
 mod master;
-mod partitioner;
 mod provide;
 mod queue;
 mod retention;
@@ -79,7 +78,6 @@ impl Recipes {
         let (ticket, verb) = (call.ticket, call.verb());
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
-            "partitioner" => self.run_partitioner(ticket, verb, call).boxed(),
             "queue" => self.run_queue(verb, call).boxed(),
             "locking_queue" => self.run_locking_queue(ticket, verb, call).boxed(),
             "task_queue" => self.run_task_queue(ticket, verb, call).boxed(),

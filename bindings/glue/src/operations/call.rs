@@ -38,7 +38,6 @@ impl RecipeCall {
     /// last work.
     pub(crate) fn track_work(&self, recipes: &Recipes, ticket: u64) -> bool {
         self.entry.work_tracker.is_some_and(|track| track(recipes, ticket, &self.invocation))
-            || recipes.track_work(&self.invocation)
     }
 
     /// Starts the operation, and delivers its result under `ticket`. A cache lookup sends no

@@ -2,8 +2,19 @@
 
 pub(crate) mod run;
 
+use std::sync::{Mutex, OnceLock};
+
+use pinfold_client as core;
+use pinfold_recipes::internal::{Ownership, PartitionRun, release_partition, write_partition};
+use pinfold_recipes::{PartitionEvent, Partitioner, PartitionerBuilder};
+use rustc_hash::FxHashMap;
+
 use crate::api::{Arg, Default, Kind, Operation, PATH, arg, opt};
-use crate::operations::{Entry, HANDLE, Ordering};
+use crate::invocation::Invocation;
+use crate::operations::{Entry, HANDLE};
+use crate::running::{Ordering, Recipe, Recipes};
+use crate::value::{Field, Record};
+use crate::{Error, RecipeEvent, RecipeEventKind, Value};
 
 const ITEM: Arg = arg("item", Kind::Text, "The name of the item.");
 const OPS: Arg = arg("ops", Kind::MultiOps, "The operations to apply, in order.");
@@ -41,7 +52,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "recipe",
         errors: &["INVALID_ARGUMENT", "CLOSED", "CANCELLED"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let partitioner = recipes.partitioner(&mut call)?.start().await?;
+        Ok(recipes.register(call.ticket, Member::new(partitioner)))
+    })
     .methods(&["partitioner"])
     .in_node(&["Partitioner.start"]),
     Operation {
@@ -51,7 +65,14 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "partitions",
         errors: &["INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let member = recipes.find::<Member>(recipe)?.borrow(recipe).await?;
+        let record = |(item, token)| {
+            Record::new([("item", Field::Text(item)), ("token", Field::Long(token))])
+        };
+        Ok(Value::Records(member.partitioner.held().into_iter().map(record).collect()))
+    }),
     Operation {
         name: "partitioner_release",
         doc: "Releases an item. Once the call completes, another member can acquire the item. If \
@@ -63,7 +84,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, call| recipes.release_item(call, None).await),
     Operation {
         name: "partitioner_write",
         doc: "Applies a list of operations atomically, but only if this member still owns the \
@@ -75,7 +96,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "multi_results",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, call| recipes.write_item(call, None).await),
     Operation {
         name: "partitioner_close",
         doc: "Releases all items and leaves the group. Finish all work on the items before making \
@@ -84,6 +105,87 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        // If the work of a run still uses the items, this only stops that run.
+        if recipes.stop_run(recipe) {
+            Ok(Value::Done)
+        } else {
+            recipes.stop::<Member>(recipe).await
+        }
+    })
     .ends_handle(),
 ];
+
+/// A member of a partitioner's group, which either emits events or has a run.
+struct Member {
+    partitioner: Partitioner,
+    run: OnceLock<PartitionRun>,
+    /// The ownerships whose work has not ended, by the handle of their hold. A loss ends that
+    /// handle, but the item must not be claimed again while its work is running.
+    ownerships: Mutex<FxHashMap<u64, Ownership>>,
+}
+
+impl Member {
+    fn new(partitioner: Partitioner) -> Member {
+        Member { partitioner, run: OnceLock::new(), ownerships: Mutex::default() }
+    }
+}
+
+impl Recipe for Member {
+    const DESCRIPTION: &'static str = "a partitioner";
+    const IS_HOLD: bool = true;
+
+    async fn next(&self) -> Option<RecipeEvent> {
+        Some(match self.partitioner.next().await? {
+            PartitionEvent::Gained { item, token } => {
+                RecipeEvent { item, token, ..RecipeEvent::of(RecipeEventKind::PartitionGained) }
+            }
+            PartitionEvent::Revoked { item } => {
+                RecipeEvent { item, ..RecipeEvent::of(RecipeEventKind::PartitionRevoked) }
+            }
+            PartitionEvent::Lost { item, reason } => {
+                RecipeEvent { item, reason, ..RecipeEvent::of(RecipeEventKind::PartitionLost) }
+            }
+        })
+    }
+
+    async fn end(self) -> Result<(), core::Error> {
+        self.partitioner.close().await
+    }
+}
+
+impl Recipes {
+    fn partitioner(&self, call: &mut Invocation) -> Result<PartitionerBuilder, Error> {
+        let (path, id) = (call.text("path")?, call.text("id")?);
+        let builder = Partitioner::builder(&self.session, &path, &id, call.strings("items")?);
+        Ok(builder.capacity(call.u32("capacity")?))
+    }
+
+    /// Stops the run of a member. Returns `false` if it has none, or has left its group.
+    fn stop_run(&self, recipe: u64) -> bool {
+        self.with_member(recipe, |member| member.run.get().map(PartitionRun::stop)).is_some()
+    }
+
+    fn with_member<R>(&self, recipe: u64, inspect: impl FnOnce(&Member) -> Option<R>) -> Option<R> {
+        self.find::<Member>(recipe).ok()?.try_inspect(inspect)?
+    }
+
+    /// Releases the ownership with `token`, or else the current one.
+    async fn release_item(&self, mut call: Invocation, token: Option<i64>) -> Result<Value, Error> {
+        let recipe = call.handle()?;
+        let member = self.find::<Member>(recipe)?.borrow(recipe).await?;
+        release_partition(&member.partitioner, &call.text("item")?, token).await?;
+        Ok(Value::Done)
+    }
+
+    /// Writes under the ownership with `token`, or else under the current one.
+    async fn write_item(&self, mut call: Invocation, token: Option<i64>) -> Result<Value, Error> {
+        let recipe = call.handle()?;
+        let item = call.text("item")?;
+        let ops = call.multi_ops("ops")?;
+        let write =
+            async |member: &Member| write_partition(&member.partitioner, &item, token, ops).await;
+        Ok(Value::Multi(self.find::<Member>(recipe)?.write(recipe, write).await??))
+    }
+}

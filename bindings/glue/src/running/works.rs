@@ -2,13 +2,12 @@
 //! such a hold while its work runs.
 //!
 //! A binding reports the end of work with an operation. A closed client rejects that operation, so
-//! [`Recipes::track_work`] reads it first.
+//! its entry tracks the work first.
 
 use pinfold_system::internal::lock;
 use tokio::sync::watch;
 
 use super::Recipes;
-use crate::invocation::Invocation;
 
 /// One call of the application's work.
 pub(super) struct Work {
@@ -28,21 +27,13 @@ impl Recipes {
         lock(&self.works).insert(ticket, Work { run, _uses: uses });
     }
 
-    /// Records what the operation `ticket` shows about running work. Returns `true` if it has ended
-    /// the client's last work.
-    pub(crate) fn track_work(&self, call: &Invocation) -> bool {
-        match call.operation.name {
-            "partitioner_end_item" => self.end_work(call.peek_handle("hold")),
-            "partitioner_end_run" => self.end_works_of(call.peek_handle("recipe")),
-            _ => false,
-        }
-    }
-
+    /// Ends the work `ticket`. Returns `true` if it was the client's last work.
     pub(crate) fn end_work(&self, ticket: u64) -> bool {
         let mut works = lock(&self.works);
         works.remove(&ticket).is_some() && works.is_empty()
     }
 
+    /// Ends all work of `run`. Returns `true` if that was the client's last work.
     pub(crate) fn end_works_of(&self, run: u64) -> bool {
         let mut works = lock(&self.works);
         let had_work = !works.is_empty();
