@@ -69,6 +69,11 @@ impl From<Response> for Value {
 }
 
 impl Value {
+    /// Returns a count as a number.
+    pub(crate) fn number(count: impl TryInto<i64>) -> Value {
+        Value::Number(count.try_into().unwrap_or(i64::MAX))
+    }
+
     /// Returns the handle of the recipe that the operation started, if any.
     pub fn handle(&self) -> Option<u64> {
         match self {

@@ -78,7 +78,6 @@ impl Recipes {
         let (ticket, verb) = (call.ticket, call.verb());
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
-            "queue" => self.run_queue(verb, call).boxed(),
             "locking_queue" => self.run_locking_queue(ticket, verb, call).boxed(),
             "task_queue" => self.run_task_queue(ticket, verb, call).boxed(),
             "retention" => self.run_retention(call).boxed(),

@@ -1,7 +1,14 @@
 //! Operations on queues, which remove an item as soon as a consumer takes it.
 
+use pinfold_recipes::QueueItem;
+
+use super::lock::acquire_within_wait;
 use crate::api::{Arg, Default, Kind, Operation, PATH, arg, opt};
-use crate::operations::{Entry, Ordering, WAIT_MS};
+use crate::invocation::Invocation;
+use crate::operations::{Entry, WAIT_MS};
+use crate::running::Ordering;
+use crate::value::{Field, Record};
+use crate::{Error, Value};
 
 pub(crate) const PRIORITY: Arg = opt(
     "priority",
@@ -26,7 +33,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::SessionBound)
+    .runs(Ordering::SessionBound, &async |recipes, mut call| {
+        let queue = recipes.queue(call.text("path")?);
+        queue.put(call.bytes("data")?, priority(&mut call)?).await?;
+        Ok(Value::Done)
+    })
     .methods(&["Queue.put", "PriorityQueue.put"]),
     Operation {
         name: "queue_put_many",
@@ -37,7 +48,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::SessionBound)
+    .runs(Ordering::SessionBound, &async |recipes, mut call| {
+        let queue = recipes.queue(call.text("path")?);
+        queue.put_many(call.payloads("items")?, priority(&mut call)?).await?;
+        Ok(Value::Done)
+    })
     .methods(&["Queue.put_many", "PriorityQueue.put_many"]),
     Operation {
         name: "queue_take",
@@ -50,7 +65,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "nullable_queue_item",
         errors: &["CLOSED", "CANCELLED"],
     }
-    .ordered(Ordering::SessionBound),
+    .runs(Ordering::SessionBound, &async |recipes, mut call| {
+        let queue = recipes.queue(call.text("path")?);
+        let taken = acquire_within_wait(&mut call, queue.try_take(), queue.take()).await?;
+        Ok(taken.map_or(Value::Null, |taken| Value::Record(item(taken).into_dequeued())))
+    }),
     Operation {
         name: "queue_put_back",
         doc: "Returns a previously taken item to its original position in the queue.",
@@ -58,7 +77,19 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT", "NODE_EXISTS"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let queue = recipes.queue(call.text("path")?);
+        let data = call.bytes("data")?;
+        let path = call.text("item")?;
+        let requeue = queue.put_back(QueueItem { data, priority: 0, path });
+        // Closing the client aborts pending operations, so we return the item to its queue
+        // from a separate task. `shutdown` waits until the item is back in the queue.
+        let requeue = recipes.runtime.spawn(requeue).await;
+        requeue.map_err(|_| {
+            Error::panic("the task that returns an item to its queue did not finish")
+        })??;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "queue_peek",
         doc: "Returns the first item without removing it, or {null} if the queue is empty.",
@@ -66,7 +97,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "nullable_queue_item",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let queue = recipes.queue(call.text("path")?);
+        Ok(queue.peek().await?.map_or(Value::Null, peeked_item))
+    }),
     Operation {
         name: "queue_length",
         doc: "Returns the number of items in the queue.",
@@ -74,5 +108,26 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "number",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let queue = recipes.queue(call.text("path")?);
+        Ok(Value::number(queue.len().await?))
+    }),
 ];
+
+/// Takes the `priority` argument, saturating on overflow. We do not check the range here, because
+/// the recipe rejects an out-of-range priority.
+pub(super) fn priority(call: &mut Invocation) -> Result<u16, Error> {
+    Ok(u16::try_from(call.u32("priority")?).unwrap_or(u16::MAX))
+}
+
+pub(super) fn peeked_item(peeked: QueueItem) -> Value {
+    Value::Record(item(peeked))
+}
+
+fn item(item: QueueItem) -> Record {
+    Record::new([
+        ("data", Field::Bytes(item.data)),
+        ("priority", Field::Int(item.priority.into())),
+        ("path", Field::Text(item.path)),
+    ])
+}

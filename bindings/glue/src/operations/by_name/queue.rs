@@ -14,34 +14,6 @@ use crate::value::{Field, Record};
 use crate::{Error, Value};
 
 impl Recipes {
-    pub(super) async fn run_queue(&self, verb: &str, mut call: Invocation) -> Result<Value, Error> {
-        let queue = self.queue(call.text("path")?);
-        match verb {
-            "put" => queue.put(call.bytes("data")?, priority(&mut call)?).await?,
-            "put_many" => queue.put_many(call.payloads("items")?, priority(&mut call)?).await?,
-            "take" => {
-                let taken = acquire_within_wait(&mut call, queue.try_take(), queue.take()).await?;
-                let taken = taken.map(|taken| Value::Record(item(taken).into_dequeued()));
-                return Ok(taken.unwrap_or(Value::Null));
-            }
-            "put_back" => {
-                let data = call.bytes("data")?;
-                let path = call.text("item")?;
-                let requeue = queue.put_back(QueueItem { data, priority: 0, path });
-                // Closing the client aborts pending operations, so we return the item to its queue
-                // from a separate task. `shutdown` waits until the item is back in the queue.
-                let requeue = self.runtime.spawn(requeue).await;
-                requeue.map_err(|_| {
-                    Error::panic("the task that returns an item to its queue did not finish")
-                })??;
-            }
-            "peek" => return Ok(queue.peek().await?.map_or(Value::Null, peeked_item)),
-            "length" => return Ok(number(queue.len().await?)),
-            _ => return Err(not_implemented(&call)),
-        }
-        Ok(Value::Done)
-    }
-
     pub(super) async fn run_locking_queue(
         &self,
         ticket: u64,
