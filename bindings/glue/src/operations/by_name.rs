@@ -3,7 +3,6 @@
 mod claim;
 mod master;
 mod provide;
-mod queue;
 mod retention;
 mod schedule;
 pub(crate) mod task_queue;
@@ -78,7 +77,6 @@ impl Recipes {
         let (ticket, verb) = (call.ticket, call.verb());
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
-            "locking_queue" => self.run_locking_queue(ticket, verb, call).boxed(),
             "task_queue" => self.run_task_queue(ticket, verb, call).boxed(),
             "retention" => self.run_retention(call).boxed(),
             "schedule" => self.run_schedule(verb, call).boxed(),

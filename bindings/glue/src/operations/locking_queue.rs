@@ -1,8 +1,16 @@
 //! Operations on locking queues, which keep an item until its consumer completes it.
 
-use super::queue::{ITEM, ITEMS, PRIORITY};
+use std::sync::Arc;
+
+use pinfold_recipes::LockingQueue;
+
+use super::lock::acquire_within_wait;
+use super::queue::{ITEM, ITEMS, PRIORITY, peeked_item, priority};
 use crate::api::{Default, Kind, Operation, PATH, opt};
-use crate::operations::{Entry, HANDLE, Ordering, WAIT_MS};
+use crate::invocation::Invocation;
+use crate::operations::{Entry, HANDLE, WAIT_MS};
+use crate::running::{Held, Ordering, Recipes, Resource};
+use crate::{Error, Value};
 
 pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
@@ -13,7 +21,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::SessionBound),
+    .runs(Ordering::SessionBound, &async |recipes, mut call| {
+        let queue = recipes.locking_queue(&mut call)?;
+        queue.put_at(call.bytes("data")?, priority(&mut call)?).await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "locking_queue_put_many",
         doc: "Adds several items of the same priority, in order. The items are written in \
@@ -23,7 +35,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::SessionBound),
+    .runs(Ordering::SessionBound, &async |recipes, mut call| {
+        let queue = recipes.locking_queue(&mut call)?;
+        queue.put_many(call.payloads("items")?, priority(&mut call)?).await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "locking_queue_consume",
         doc: "Locks and returns the first unlocked item, waiting for one if necessary. The item \
@@ -36,7 +52,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "nullable_consumption",
         errors: &["CLOSED", "CANCELLED"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let queue = recipes.locking_queue(&mut call)?;
+        let taken = acquire_within_wait(&mut call, queue.try_consume(), queue.consume()).await?;
+        Ok(recipes.register_resource(call.ticket, taken.map(Resource::Item)))
+    }),
     Operation {
         name: "locking_queue_complete",
         doc: "Deletes a consumed item and applies `ops` in the same atomic multi. If the server \
@@ -50,7 +70,14 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     }
-    .ordered(Ordering::OutlastsClose)
+    .runs(Ordering::OutlastsClose, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let ops = call.multi_ops("ops")?;
+        if !recipes.find::<Held>(recipe)?.borrow(recipe).await?.is_item() {
+            return Err(Error::invalid_handle(recipe, "a locking queue item"));
+        }
+        recipes.stop_with(recipe, async |held: Held| held.complete(ops).await).await
+    })
     .methods(&["Consumption.complete"])
     .ends_handle(),
     Operation {
@@ -61,7 +88,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "nullable_queue_item",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        Ok(recipes.locking_queue(&mut call)?.peek().await?.map_or(Value::Null, peeked_item))
+    }),
     Operation {
         name: "locking_queue_length",
         doc: "Returns the number of items in the queue, including items that consumers have \
@@ -70,5 +99,14 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "number",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        Ok(Value::number(recipes.locking_queue(&mut call)?.len().await?))
+    }),
 ];
+
+impl Recipes {
+    fn locking_queue(&self, call: &mut Invocation) -> Result<Arc<LockingQueue>, Error> {
+        let create = |path: &str| LockingQueue::new(self.session.clone(), path);
+        Ok(self.locking_queues.get_or_create(call.text("path")?, create))
+    }
+}
