@@ -11,7 +11,7 @@ mod counter;
 mod election;
 mod entry;
 mod group;
-mod jobs;
+pub(crate) mod jobs;
 mod lock;
 mod locking_queue;
 mod partitioner;

@@ -10,7 +10,8 @@ use serde_json::json;
 
 use super::{described, description};
 use crate::invocation::Invocation;
-use crate::operations::by_name::{not_implemented, task_queue};
+use crate::operations::by_name::not_implemented;
+use crate::operations::jobs::records;
 use crate::value::{Field, Record};
 use crate::{Error, Value};
 
@@ -59,7 +60,7 @@ impl JobVerb {
             JobVerb::Confirm => job.confirm(store).map_ok(|()| Value::Done).boxed(),
             JobVerb::Result { limit } => job.outcome(store, *limit).map_ok(outcome).boxed(),
             JobVerb::Status => {
-                job.status(store).map_ok(task_queue::status).map_ok(Value::Record).boxed()
+                job.status(store).map_ok(records::status).map_ok(Value::Record).boxed()
             }
             JobVerb::Info => job.view(store).map_ok(view).map_ok(Value::Record).boxed(),
             JobVerb::Workflow => {

@@ -5,7 +5,6 @@ mod master;
 mod provide;
 mod retention;
 mod schedule;
-pub(crate) mod task_queue;
 mod worker;
 
 use std::sync::Arc;
@@ -77,7 +76,6 @@ impl Recipes {
         let (ticket, verb) = (call.ticket, call.verb());
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
-            "task_queue" => self.run_task_queue(ticket, verb, call).boxed(),
             "retention" => self.run_retention(call).boxed(),
             "schedule" => self.run_schedule(verb, call).boxed(),
             "claim" => self.run_claim(ticket, call).boxed(),

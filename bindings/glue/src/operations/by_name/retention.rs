@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use pinfold_recipes::{Cause, DeadLetter};
 
-use super::task_queue::task_ids;
 use super::{Recipes, not_implemented};
 use crate::invocation::{Invocation, task_id};
+use crate::operations::jobs::records::task_ids;
 use crate::value::{Field, Record};
 use crate::{Error, Value};
 

@@ -4,10 +4,10 @@ use pinfold_recipes::{
     MissedTimes, Overlap, ScheduleDefinition, ScheduleStatus, Schedules, Timing, from_json,
 };
 
-use super::task_queue::task_options;
 use super::{Recipes, not_implemented};
 use crate::enumeration::name_of;
 use crate::invocation::Invocation;
+use crate::operations::jobs::options::task_options;
 use crate::value::{Field, Record};
 use crate::{Error, Value};
 

@@ -1,6 +1,8 @@
 //! The operations on a whole App: its jobs, its pause and its schedules.
 
+use crate::Value;
 use crate::api::{Kind, Operation, arg};
+use crate::invocation::retention_period;
 use crate::operations::{Entry, Ordering, ROOT};
 
 pub(crate) static OPERATIONS: &[Entry] = &[
@@ -87,5 +89,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let results = retention_period(call.milliseconds("keep_results_ms")?);
+        let failed = retention_period(call.milliseconds("keep_failed_ms")?);
+        recipes.task_queue(&mut call)?.expect_retention(results, failed);
+        Ok(Value::Done)
+    }),
 ];

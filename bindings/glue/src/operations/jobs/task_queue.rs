@@ -1,7 +1,13 @@
 //! Operations for submitting jobs and for inspecting and managing a task queue.
 
+use super::options::{batch, task_options};
+use super::records::{counts, metrics, result, status, task_ids};
+use super::subscription::{Source, Subscription, progress_event};
+use crate::Value;
 use crate::api::{Arg, Default, Kind, Operation, SUBMIT_OPTIONS, arg, opt, with_submit_options};
-use crate::operations::{Entry, HANDLE, JOB_ID, Ordering, ROOT};
+use crate::invocation::task_id;
+use crate::operations::{Entry, HANDLE, JOB_ID, ROOT};
+use crate::running::Ordering;
 
 const PAYLOADS: Arg =
     arg("payloads", Kind::BytesList, "The payloads of the jobs, each up to 1,000,000 bytes.");
@@ -20,7 +26,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "task",
         errors: &["INVALID_ARGUMENT", "QUEUE_FULL"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let queue = recipes.task_queue(&mut call)?;
+        let job = queue.submit_with(call.bytes("payload")?, task_options(&mut call)?).await?;
+        Ok(Value::Task(job.to_string()))
+    }),
     Operation {
         name: "task_queue_submit_many",
         doc: "Submits several jobs with pipelined requests, and returns their IDs in the order of \
@@ -29,7 +39,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "paths",
         errors: &["INVALID_ARGUMENT", "QUEUE_FULL"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let queue = recipes.task_queue(&mut call)?;
+        let batch = batch(call.payloads("payloads")?, None, &mut call)?;
+        Ok(task_ids(&queue.submit_batch_with(batch).await?))
+    }),
     Operation {
         name: "task_queue_submit_many_keyed",
         doc: "Submits several jobs, each with its own idempotency key, and returns their IDs in \
@@ -48,7 +62,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "paths",
         errors: &["INVALID_ARGUMENT", "QUEUE_FULL"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let queue = recipes.task_queue(&mut call)?;
+        let batch = batch(call.payloads("payloads")?, Some(call.strings("keys")?), &mut call)?;
+        Ok(task_ids(&queue.submit_batch_with(batch).await?))
+    })
     .option_of("TaskQueue.submit_many"),
     Operation {
         name: "task_queue_result",
@@ -59,7 +77,12 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "task_result",
         errors: &["TASK_FAILED", "NO_NODE"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let job = task_id(&call.text("task")?)?;
+        let root = call.text("root")?;
+        let (done, cause) = recipes.task_queue_at(root.clone()).result_with_cause(&job).await?;
+        result(&root, done, cause)
+    }),
     Operation {
         name: "task_queue_results",
         doc: "Starts watching for finished jobs.{events: The returned {handle} {emits} an event \
@@ -71,7 +94,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "recipe",
         errors: &[],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let results = recipes.task_queue(&mut call)?.results();
+        Ok(recipes.subscribe(call.ticket, Source::Results(results)))
+    })
     .needs_listener(),
     Operation {
         name: "task_queue_limit_events",
@@ -90,7 +116,13 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let limit = call.non_negative("max_events")?;
+        if let Ok(subscription) = recipes.find::<Subscription>(call.handle()?) {
+            subscription.try_inspect(|subscription| subscription.raise_limit(limit));
+        }
+        Ok(Value::Done)
+    })
     .without_method(),
     Operation {
         name: "task_queue_ignore",
@@ -99,7 +131,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        recipes.stop::<Subscription>(call.handle()?).await
+    })
     .methods(&["Results.close"])
     .in_node(&["EventStream.close"])
     .ends_handle(),
@@ -111,7 +145,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "queue_counts",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        Ok(Value::Record(counts(recipes.task_queue(&mut call)?.counts().await?)))
+    }),
     Operation {
         name: "task_queue_status",
         doc: "Returns the state of a job and the outcome of its last attempt. Returns {null} if \
@@ -120,7 +156,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "nullable_task_status",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let job = task_id(&call.text("task")?)?;
+        let found = recipes.task_queue(&mut call)?.status(&job).await?;
+        Ok(found.map_or(Value::Null, |found| Value::Record(status(found))))
+    }),
     Operation {
         name: "task_queue_cancel",
         doc: "Cancels a waiting or assigned job, which becomes a dead letter. If the job is \
@@ -134,7 +174,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "truth",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let job = task_id(&call.text("task")?)?;
+        Ok(Value::Bool(recipes.task_queue(&mut call)?.cancel(&job, &call.text("reason")?).await?))
+    }),
     Operation {
         name: "task_queue_progress",
         doc: "Starts watching the progress of a job.{events: The returned {handle} {emits} the \
@@ -145,7 +188,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "recipe",
         errors: &[],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let job = task_id(&call.text("task")?)?;
+        let progress = recipes.task_queue(&mut call)?.progress(&job);
+        Ok(recipes.subscribe(call.ticket, Source::Progress(progress)))
+    })
     .needs_listener(),
     Operation {
         name: "task_queue_last_progress",
@@ -155,7 +202,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "nullable_recipe_event",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let job = task_id(&call.text("task")?)?;
+        let found = recipes.task_queue(&mut call)?.last_progress(&job).await?;
+        Ok(found.map_or(Value::Null, |found| Value::Record(progress_event(found).into())))
+    })
     .without_method(),
     Operation {
         name: "task_queue_pause",
@@ -164,7 +215,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &[],
     }
-    .ordered(Ordering::Switch),
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        recipes.task_queue(&mut call)?.pause().await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "task_queue_resume",
         doc: "Resumes a paused queue.",
@@ -172,7 +226,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &[],
     }
-    .ordered(Ordering::Switch),
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        recipes.task_queue(&mut call)?.resume().await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "task_queue_is_paused",
         doc: "Returns whether the queue is paused.",
@@ -180,7 +237,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "truth",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        Ok(Value::Bool(recipes.task_queue(&mut call)?.is_paused().await?))
+    }),
     Operation {
         name: "task_queue_pause_worker",
         doc: "Stops assigning new jobs to a worker until it is resumed. The worker continues its \
@@ -189,7 +248,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Switch),
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        recipes.task_queue(&mut call)?.pause_worker(&call.text("worker")?).await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "task_queue_resume_worker",
         doc: "Resumes assigning jobs to a paused worker.",
@@ -197,7 +259,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Switch),
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        recipes.task_queue(&mut call)?.resume_worker(&call.text("worker")?).await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "task_queue_drain_worker",
         doc: "Pauses a worker and waits until it has no assigned jobs or is not registered.",
@@ -205,7 +270,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Switch)
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        recipes.task_queue(&mut call)?.drain_worker(&call.text("worker")?).await?;
+        Ok(Value::Done)
+    })
     .drains(),
     Operation {
         name: "task_queue_drain",
@@ -214,7 +282,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "queue_counts",
         errors: &[],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        Ok(Value::Record(counts(recipes.task_queue(&mut call)?.drain().await?)))
+    })
     .drains(),
     Operation {
         name: "task_queue_metrics",
@@ -224,5 +294,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "queue_metrics",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        Ok(Value::Record(metrics(&recipes.task_queue(&mut call)?.metrics().await?)))
+    }),
 ];

@@ -1,4 +1,4 @@
-//! Subscriptions to the results of a task queue, or to the progress of a single task.
+//! Subscriptions to the results of a task queue, or to the progress of a single job.
 //!
 //! A subscription must not read faster than the application consumes its events, or unread results
 //! would fill the memory. It therefore pauses while the binding has not drained its earlier events.
@@ -12,8 +12,8 @@ use pinfold_recipes::{JobProgress, JobResult, Progress, Results};
 use tokio::sync::{Mutex, watch};
 
 use crate::inbox::Inbox;
-use crate::running::Recipe;
-use crate::{Item, RecipeEvent, RecipeEventKind};
+use crate::running::{Recipe, Recipes};
+use crate::{Item, RecipeEvent, RecipeEventKind, Value};
 
 /// The maximum number of one subscription's events in the inbox.
 const MAX_UNDRAINED: u64 = 64;
@@ -37,16 +37,20 @@ pub(super) struct Subscription {
     handle: u64,
 }
 
-impl Subscription {
-    pub(super) fn new(source: Source, inbox: Arc<Inbox>, handle: u64) -> Subscription {
-        Subscription {
+impl Recipes {
+    /// Starts a subscription with the handle `ticket`.
+    pub(super) fn subscribe(&self, ticket: u64, source: Source) -> Value {
+        let subscription = Subscription {
             cursor: Mutex::new(Cursor { source, emitted: 0 }),
             limit: watch::Sender::new(None),
-            inbox,
-            handle,
-        }
+            inbox: self.inbox.clone(),
+            handle: ticket,
+        };
+        self.register(ticket, subscription)
     }
+}
 
+impl Subscription {
     pub(super) fn raise_limit(&self, limit: u64) {
         self.limit.send_modify(|current| *current = (*current).max(Some(limit)));
     }
@@ -89,7 +93,7 @@ impl Recipe for Subscription {
     }
 
     async fn abandon(self) -> Result<(), core::Error> {
-        // Progress that ends without an error would tell the application that its task finished.
+        // Progress that ends without an error would tell the application that its job finished.
         if let Source::Progress(_) = self.cursor.into_inner().source {
             let error = core::Error::new(core::ErrorKind::Closed, "the client is closed");
             self.inbox.push(Item::Recipe { recipe: self.handle, event: error_event(&error) });
