@@ -3,7 +3,6 @@
 mod claim;
 mod master;
 mod provide;
-mod retention;
 mod schedule;
 mod worker;
 
@@ -76,7 +75,6 @@ impl Recipes {
         let (ticket, verb) = (call.ticket, call.verb());
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
-            "retention" => self.run_retention(call).boxed(),
             "schedule" => self.run_schedule(verb, call).boxed(),
             "claim" => self.run_claim(ticket, call).boxed(),
             "master" => self.run_master(ticket, verb, call).boxed(),

@@ -1,7 +1,16 @@
 //! Operations that list, replay and delete the results and dead letters of finished jobs.
 
+use std::time::Duration;
+
+use pinfold_recipes::{Cause, DeadLetter};
+
+use super::records::task_ids;
 use crate::api::{Arg, Default, Kind, Operation, arg, opt};
-use crate::operations::{Entry, JOB_ID, Ordering, ROOT};
+use crate::invocation::{Invocation, task_id};
+use crate::operations::{Entry, JOB_ID, ROOT};
+use crate::running::Ordering;
+use crate::value::{Field, Record};
+use crate::{Error, Value};
 
 const AGE: Arg =
     arg("age_ms", Kind::I64, "The minimum age of the entries to delete, in milliseconds.");
@@ -29,7 +38,16 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "dead_letters",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let queue = recipes.task_queue(&mut call)?;
+        let after = match call.text("after")?.as_str() {
+            "" => None,
+            job => Some(task_id(job)?),
+        };
+        let limit = usize::try_from(call.u32("limit")?).unwrap_or(usize::MAX);
+        let letters = queue.dead_letters(after.as_ref(), limit).await?;
+        Ok(Value::Records(letters.into_iter().map(dead_letter).collect()))
+    }),
     Operation {
         name: "task_queue_dead_letters_of",
         doc: "Returns the dead letters of the given jobs, in the same order. Jobs without a dead \
@@ -38,7 +56,12 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "dead_letters",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let jobs: Result<Vec<_>, _> =
+            call.strings("tasks")?.iter().map(|job| task_id(job)).collect();
+        let letters = recipes.task_queue(&mut call)?.dead_letters_of(&jobs?).await?;
+        Ok(Value::Records(letters.into_iter().map(dead_letter).collect()))
+    })
     .without_method(),
     Operation {
         name: "task_queue_replay",
@@ -48,7 +71,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "task",
         errors: &["NO_NODE"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let job = task_id(&call.text("task")?)?;
+        Ok(Value::Task(recipes.task_queue(&mut call)?.replay(&job).await?.to_string()))
+    }),
     Operation {
         name: "task_queue_replay_dead",
         doc: "Resubmits the dead letters that have one of the given causes, and returns the IDs of \
@@ -67,7 +93,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "paths",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let names = call.strings("causes")?;
+        let causes: Result<Vec<Cause>, _> = names.iter().map(|name| name.parse()).collect();
+        Ok(task_ids(&recipes.task_queue(&mut call)?.replay_dead(&causes?).await?))
+    }),
     Operation {
         name: "task_queue_forget",
         doc: "Deletes the result or dead letter of a job, along with its idempotency key. Returns \
@@ -76,7 +106,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "truth",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let job = task_id(&call.text("task")?)?;
+        Ok(Value::Bool(recipes.task_queue(&mut call)?.forget(&job).await?))
+    }),
     Operation {
         name: "task_queue_forget_results",
         doc: "Deletes all results that have reached the given age. Returns the number of results \
@@ -85,7 +118,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "number",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let queue = recipes.task_queue(&mut call)?;
+        Ok(Value::number(queue.forget_results(age(&mut call)?).await?))
+    }),
     Operation {
         name: "task_queue_forget_dead",
         doc: "Deletes all dead letters that have reached the given age. Returns the number of dead \
@@ -94,5 +130,26 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "number",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let queue = recipes.task_queue(&mut call)?;
+        Ok(Value::number(queue.forget_dead(age(&mut call)?).await?))
+    }),
 ];
+
+fn age(call: &mut Invocation) -> Result<Duration, Error> {
+    call.milliseconds("age_ms").map(Duration::from_millis)
+}
+
+fn dead_letter(letter: DeadLetter) -> Record {
+    Record::new([
+        ("task", Field::Text(letter.job.to_string())),
+        ("attempt", Field::Int(letter.attempt)),
+        ("worker", Field::Text(letter.worker)),
+        ("cause", Field::Text(letter.cause.as_str().to_owned())),
+        ("reason", Field::Text(letter.reason)),
+        ("ended_ms", Field::Long(letter.ended_ms)),
+        ("payload", Field::Bytes(letter.payload)),
+        ("name", Field::Text(letter.options.get_name().unwrap_or_default().to_owned())),
+        ("trace", Field::Text(letter.trace)),
+    ])
+}
