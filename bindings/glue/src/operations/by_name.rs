@@ -3,7 +3,6 @@
 mod claim;
 mod master;
 mod provide;
-mod schedule;
 mod worker;
 
 use std::sync::Arc;
@@ -75,7 +74,6 @@ impl Recipes {
         let (ticket, verb) = (call.ticket, call.verb());
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
-            "schedule" => self.run_schedule(verb, call).boxed(),
             "claim" => self.run_claim(ticket, call).boxed(),
             "master" => self.run_master(ticket, verb, call).boxed(),
             "worker" if verb == "provide" => self.run_provide(call).boxed(),

@@ -1,7 +1,21 @@
 //! Operations on schedules, which submit jobs at recurring times.
 
+use pinfold_recipes::{
+    MissedTimes, Overlap, ScheduleDefinition, ScheduleStatus, Schedules, Timing, from_json,
+};
+
+use super::options::task_options;
 use crate::api::{Arg, Default, Kind, Operation, SUBMIT_OPTIONS, arg, opt, with_submit_options};
-use crate::operations::{Entry, Ordering, ROOT};
+use crate::enumeration::name_of;
+use crate::invocation::Invocation;
+use crate::operations::{Entry, ROOT};
+use crate::running::{Ordering, Recipes};
+use crate::value::{Field, Record};
+use crate::{Error, Value};
+
+/// The policies for handling a schedule's missed runs. The index of each policy is its
+/// `missed_times` value in the API table.
+const MISSED_POLICIES: [MissedTimes; 3] = [MissedTimes::Once, MissedTimes::All, MissedTimes::Skip];
 
 const SCHEDULE: Arg =
     arg("schedule", Kind::Text, "The name of the schedule. It must not contain a slash.");
@@ -51,7 +65,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Switch),
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        recipes.schedules(&mut call)?.add(&definition(&mut call)?).await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "schedule_add_skip_overlap",
         doc: "Adds a schedule that skips a run while the job of its previous run is waiting, \
@@ -61,7 +78,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Switch)
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        recipes.schedules(&mut call)?.add(&definition(&mut call)?.overlap(Overlap::Skip)).await?;
+        Ok(Value::Done)
+    })
     .option_of("Schedules.add"),
     Operation {
         name: "schedule_declare",
@@ -83,7 +103,14 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let declared: Vec<ScheduleDefinition> = from_json(call.text("schedules")?.as_bytes())?;
+        recipes
+            .schedules(&mut call)?
+            .declare_definitions(&call.strings("tasks")?, &declared)
+            .await?;
+        Ok(Value::Done)
+    })
     .without_method(),
     Operation {
         name: "schedule_list",
@@ -92,7 +119,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "schedules",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let listed = recipes.schedules(&mut call)?.list().await?;
+        Ok(Value::Records(listed.into_iter().map(record).collect()))
+    }),
     Operation {
         name: "schedule_remove",
         doc: "Removes a schedule and returns whether it existed. Jobs that were already submitted \
@@ -101,7 +131,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "truth",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Switch),
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        Ok(Value::Bool(recipes.schedules(&mut call)?.remove(&call.text("schedule")?).await?))
+    }),
     Operation {
         name: "schedule_pause",
         doc: "Pauses a schedule. The master submits no jobs for the schedule until it is resumed. \
@@ -110,7 +142,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["NO_NODE"],
     }
-    .ordered(Ordering::Switch),
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        recipes.schedules(&mut call)?.pause(&call.text("schedule")?).await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "schedule_resume",
         doc: "Resumes a paused schedule. Runs that were due during the pause are skipped. Fails \
@@ -119,7 +154,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["NO_NODE"],
     }
-    .ordered(Ordering::Switch),
+    .runs(Ordering::Switch, &async |recipes, mut call| {
+        recipes.schedules(&mut call)?.resume(&call.text("schedule")?).await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "schedule_run",
         doc: "Submits the schedule's job immediately, in addition to the regular runs, and returns \
@@ -128,5 +166,47 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "task",
         errors: &["NO_NODE"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let job = recipes.schedules(&mut call)?.run(&call.text("schedule")?).await?;
+        Ok(Value::Task(job.to_string()))
+    }),
 ];
+
+impl Recipes {
+    fn schedules(&self, call: &mut Invocation) -> Result<Schedules, Error> {
+        Ok(Schedules::new(self.session.clone(), &call.text("root")?))
+    }
+}
+
+fn definition(call: &mut Invocation) -> Result<ScheduleDefinition, Error> {
+    let cron = call.text("cron")?;
+    let zone = call.text("zone")?;
+    let timing = Timing::from_arguments(cron, zone, call.milliseconds("every_ms")?)?;
+    let missed = usize::try_from(call.number("missed")?).ok();
+    let missed = missed.and_then(|index| MISSED_POLICIES.get(index).copied()).unwrap_or_default();
+    let definition = ScheduleDefinition::new(call.text("schedule")?, timing).missed(missed);
+    Ok(definition.payload(call.bytes("payload")?).options(task_options(call)?))
+}
+
+fn record(status: ScheduleStatus) -> Record {
+    let ScheduleStatus { name, schedule, is_paused, last_ms, next_ms } = status;
+    let (cron, zone, every_ms) = match schedule.get_timing().clone() {
+        Timing::Cron { cron, zone } => (cron, zone, 0),
+        Timing::Every { every_ms } => (String::new(), String::new(), every_ms),
+    };
+    let missed = MISSED_POLICIES
+        .iter()
+        .position(|policy| *policy == schedule.get_missed())
+        .unwrap_or_default();
+    Record::new([
+        ("name", Field::Text(name)),
+        ("cron", Field::Text(cron)),
+        ("zone", Field::Text(zone)),
+        ("every_ms", Field::Long(i64::try_from(every_ms).unwrap_or(i64::MAX))),
+        ("missed", Field::Text(name_of("missed_times", missed as i32).to_owned())),
+        ("is_paused", Field::Bool(is_paused)),
+        ("last_ms", Field::Long(last_ms.unwrap_or_default())),
+        ("next_ms", Field::Long(next_ms.unwrap_or_default())),
+        ("payload", Field::Bytes(schedule.get_payload().clone())),
+    ])
+}
