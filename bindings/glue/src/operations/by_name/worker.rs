@@ -10,9 +10,9 @@ use pinfold_recipes::{
     AttemptDetails, JobId, ScheduleDefinition, Worker, WorkerOptions, from_json,
 };
 
-use super::claim::failure;
 use super::{Recipes, not_implemented};
 use crate::invocation::{Invocation, retention_period, task_id};
+use crate::operations::jobs::claim::failure;
 use crate::running::{HostedWorker, WorkerKind};
 use crate::{Error, Value};
 

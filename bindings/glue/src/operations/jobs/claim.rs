@@ -1,12 +1,24 @@
 //! Operations for claiming jobs without a master, and the arguments that they share with workers.
 
-use crate::api::{Arg, Default, Kind, Operation, arg, opt};
-use crate::operations::{Entry, HANDLE, Ordering, ROOT};
+use std::time::Duration;
+
+use pinfold_client as core;
+use pinfold_recipes::internal::{OFFER_TIMEOUT, drop_undelivered};
+use pinfold_recipes::{Claim, Failure, TaskQueue};
+use tokio::time::{sleep, timeout};
+
+use crate::api::{Arg, Default as DefaultValue, Kind, Operation, arg, opt};
+use crate::error::code;
+use crate::invocation::Invocation;
+use crate::operations::{Entry, HANDLE, ROOT};
+use crate::running::{Ordering, Recipe, Recipes, revocation_reason};
+use crate::value::{Field, Record};
+use crate::{Error, RecipeEvent, RecipeEventKind, Value};
 
 pub(crate) const TOKEN: Arg = opt(
     "token",
     Kind::I64,
-    Default::Number(0),
+    DefaultValue::Number(0),
     "The fencing token from the `assigned` event, which identifies one assignment of the job. 0 \
      selects the worker's current assignment.",
 );
@@ -14,13 +26,13 @@ pub(crate) const REASON: Arg = arg("reason", Kind::Text, "A description of the f
 pub(crate) const RETRYABLE: Arg = opt(
     "retryable",
     Kind::Bool,
-    Default::Bool(true),
+    DefaultValue::Bool(true),
     "Whether another attempt could succeed. If false, the job becomes a dead letter immediately.",
 );
 pub(crate) const TRACE: Arg = opt(
     "trace",
     Kind::Text,
-    Default::Empty,
+    DefaultValue::Empty,
     "A stack trace to record in the log and in the dead letter. The dead letter keeps up to 8 KiB \
      of the trace.",
 );
@@ -46,7 +58,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
             opt(
                 "abilities",
                 Kind::TextList,
-                Default::Empty,
+                DefaultValue::Empty,
                 "The abilities of this worker, which are matched against each job's `needs`. \
                  Include `resize()`, for example, to accept jobs named `resize`.",
             ),
@@ -54,7 +66,22 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "claim",
         errors: &["CLOSED"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let worker = call.text("worker")?;
+        let abilities = call.strings("abilities")?;
+        let queue = recipes.task_queue(&mut call)?;
+        let claim = recipes.claim_for_caller(call.ticket, &queue, &worker, &abilities).await?;
+        let record = Record::new([
+            ("recipe", Field::Handle(call.ticket)),
+            ("task", Field::Text(claim.job.to_string())),
+            ("payload", Field::Bytes(claim.payload.clone())),
+            ("attempt", Field::Int(claim.attempt)),
+            ("token", Field::Long(claim.token())),
+            ("name", Field::Text(claim.name.clone())),
+        ]);
+        recipes.register(call.ticket, claim);
+        Ok(Value::Record(record.into_dequeued()))
+    })
     .methods(&["TaskQueue.claim"]),
     Operation {
         name: "claim_complete",
@@ -64,7 +91,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let result = call.bytes("result")?;
+        recipes.settle(call.handle()?, async |claim| claim.complete(result).await).await
+    })
     .ends_handle(),
     Operation {
         name: "claim_fail",
@@ -74,7 +104,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let (failure, trace) = failure(&mut call)?;
+        let fail = async |claim: &Claim| claim.fail_traced(failure, trace).await;
+        recipes.settle(call.handle()?, fail).await
+    })
     .ends_handle(),
     Operation {
         name: "claim_release",
@@ -83,7 +117,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let release = recipes.settle(recipe, async |claim| claim.release().await);
+        recipes.release_once(call.ticket, recipe, release).await
+    })
     .ends_handle(),
     Operation {
         name: "claim_progress",
@@ -94,5 +132,127 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Inline),
+    .runs(Ordering::Inline, &async |recipes, mut call| {
+        recipes.report_progress(call.handle()?, &call.bytes("data")?).await
+    }),
 ];
+
+/// How long a claim waits for its caller before we start to watch for the loss of the task. The
+/// watch costs a request, and a responsive caller never takes this long.
+const LOSS_WATCH_DELAY: Duration = Duration::from_millis(100);
+
+/// A claim that the caller has not received. Dropping it does not use an attempt of the task.
+struct UnreceivedClaim {
+    claim: Option<Claim>,
+}
+
+impl Drop for UnreceivedClaim {
+    fn drop(&mut self) {
+        if let Some(claim) = self.claim.take() {
+            drop_undelivered(claim);
+        }
+    }
+}
+
+impl Recipe for Claim {
+    const DESCRIPTION: &'static str = "a claim";
+    const ENDS_ON_LOSS: bool = true;
+
+    fn is_held(&self) -> bool {
+        Claim::is_held(self)
+    }
+
+    async fn next(&self) -> Option<RecipeEvent> {
+        let (cause, reason) = self.lost().await;
+        let reason = revocation_reason(cause, &reason);
+        Some(RecipeEvent { reason, ..RecipeEvent::task(RecipeEventKind::Revoked, &self.job) })
+    }
+
+    async fn end(self) -> Result<(), core::Error> {
+        self.leave().await
+    }
+
+    async fn abandon(self) -> Result<(), core::Error> {
+        Claim::abandon(self).await
+    }
+}
+
+impl Recipes {
+    /// Claims a task, and returns it once the caller of the operation `ticket` can receive it.
+    ///
+    /// The host may have hung since it made the call. If so, the task returns to the queue, and we
+    /// claim another one when the host responds.
+    async fn claim_for_caller(
+        &self,
+        ticket: u64,
+        queue: &TaskQueue,
+        worker: &str,
+        abilities: &[String],
+    ) -> Result<Claim, Error> {
+        let mut is_slow = false;
+        loop {
+            let claim = queue.claim_able(worker, abilities).await?;
+            let mut unreceived = UnreceivedClaim { claim: None };
+            let claim = &*unreceived.claim.insert(claim);
+            let lost = async {
+                sleep(LOSS_WATCH_DELAY).await;
+                claim.lost().await
+            };
+            // A host that is merely slow might never receive a task within the shorter timeout.
+            let patience = if is_slow { OFFER_TIMEOUT } else { claim.delivery_timeout() };
+            let is_received = tokio::select! {
+                biased;
+                _ = timeout(patience, lost) => false,
+                () = self.inbox.wait_for_caller(ticket) => true,
+            };
+            if let Some(claim) = unreceived.claim.take_if(|claim| is_received && claim.is_held()) {
+                return Ok(claim);
+            }
+            drop(unreceived);
+            is_slow = true;
+            self.inbox.wait_for_caller(ticket).await;
+        }
+    }
+
+    /// Reports progress on a claim, without delaying a call that ends the claim.
+    async fn report_progress(&self, recipe: u64, data: &[u8]) -> Result<Value, Error> {
+        let running = self.find::<Claim>(recipe)?;
+        if let Ok(reported) = running.wait(recipe, async |claim| claim.progress(data).await).await {
+            return Ok(reported.map(|()| Value::Done)?);
+        }
+        // The claim has ended. Unless it was lost, its outcome has superseded this report.
+        let error = self.missing_handle_error(recipe, Claim::DESCRIPTION);
+        if error.code == code::CLAIM_LOST { Err(error) } else { Ok(Value::Done) }
+    }
+
+    /// Ends a claim by calling `end`, and invalidates the claim's handle.
+    ///
+    /// If `end` fails and we cannot tell whether it took effect, the handle stays valid. The caller
+    /// can then retry.
+    async fn settle(
+        &self,
+        recipe: u64,
+        end: impl AsyncFnOnce(&Claim) -> Result<(), core::Error>,
+    ) -> Result<Value, Error> {
+        let running = self.find::<Claim>(recipe)?;
+        let _loss_guard = running.defer_loss_events();
+        let claim = running.borrow(recipe).await?;
+        let result = end(&claim).await;
+        drop(claim);
+        let is_outcome_unknown =
+            matches!(&result, Err(error) if error.outcome() == core::Outcome::MaybeApplied);
+        if !is_outcome_unknown && let Some((settled, _ended_guard)) = self.unregister(recipe) {
+            settled.end().await?;
+        }
+        result?;
+        Ok(Value::Done)
+    }
+}
+
+/// Reads the failure description and the stack trace from the call's arguments. This is used by the
+/// operations that report a task as failed.
+pub(crate) fn failure(call: &mut Invocation) -> Result<(Failure, String), Error> {
+    let reason = call.text("reason")?;
+    let retryable = call.boolean("retryable")?;
+    Ok((Failure { reason, retryable }, call.text("trace")?))
+}
