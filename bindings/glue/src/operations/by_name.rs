@@ -1,6 +1,5 @@
 //! Dispatches the operations whose entries have no function.
 
-mod master;
 mod provide;
 mod worker;
 
@@ -73,7 +72,6 @@ impl Recipes {
         let (ticket, verb) = (call.ticket, call.verb());
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
-            "master" => self.run_master(ticket, verb, call).boxed(),
             "worker" if verb == "provide" => self.run_provide(call).boxed(),
             "worker" if is_job_report(verb) => self.run_job_report(verb, call).boxed(),
             "worker" => self.run_worker(ticket, verb, call).boxed(),

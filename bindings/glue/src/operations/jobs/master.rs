@@ -1,7 +1,18 @@
 //! Operations on the master, which assigns jobs to workers.
 
+use std::sync::Arc;
+
+use pinfold_client as core;
+use pinfold_recipes::{
+    FreeWorker, LeastLoaded, Master, MasterEvent, MasterOptions, Question, RoundRobin, Strategy,
+};
+use serde_json::json;
+
 use crate::api::{Default, Kind, Operation, arg, opt};
-use crate::operations::{Entry, HANDLE, JOB_ID, Ordering, ROOT};
+use crate::invocation::{retention_period, task_id};
+use crate::operations::{Entry, HANDLE, JOB_ID, ROOT};
+use crate::running::{Ordering, Recipe, Recipes};
+use crate::{RecipeEvent, RecipeEventKind, Value};
 
 pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
@@ -49,7 +60,27 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "recipe",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let strategy: Option<Arc<dyn Strategy>> = match call.number("strategy")? {
+            1 => Some(Arc::new(RoundRobin::default())),
+            // A custom strategy is application code, which must not run on a runtime
+            // thread. We therefore send the application an event whenever the strategy has
+            // to choose a worker.
+            2 => None,
+            _ => Some(Arc::new(LeastLoaded)),
+        };
+        let options = MasterOptions {
+            max_attempts: call.u32("max_attempts")?,
+            strategy,
+            retention: retention_period(call.milliseconds("keep_results_ms")?),
+            dead_retention: retention_period(call.milliseconds("keep_dead_ms")?),
+            max_results: call.u32("max_results")?.into(),
+            ..MasterOptions::new(call.text("id")?)
+        };
+        let master = Master::start(&recipes.session, &call.text("root")?, options).await?;
+        recipes.services.add::<Master>(call.ticket);
+        Ok(recipes.register(call.ticket, master))
+    }),
     Operation {
         name: "master_assign",
         doc: "Chooses the worker for a job, in response to a `worker_wanted` event from a master \
@@ -70,7 +101,13 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_HANDLE", "INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let job = task_id(&call.text("task")?)?;
+        let worker = Some(call.text("worker")?).filter(|worker| !worker.is_empty());
+        recipes.find::<Master>(recipe)?.borrow(recipe).await?.assign(job, worker);
+        Ok(Value::Done)
+    }),
     Operation {
         name: "master_stop",
         doc: "Stops the master, which resigns if it is the leader. Succeeds if the master has \
@@ -79,6 +116,77 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        recipes.services.stop::<Master>(recipe, recipes.stop::<Master>(recipe)).await
+    })
     .ends_handle(),
 ];
+
+impl Recipe for Master {
+    const DESCRIPTION: &'static str = "a master";
+
+    async fn next(&self) -> Option<RecipeEvent> {
+        Master::next(self).await.map(event)
+    }
+
+    async fn end(self) -> Result<(), core::Error> {
+        self.stop().await
+    }
+}
+
+impl Recipes {
+    /// Sets whether a master omits the events that it reports for every task.
+    pub(crate) fn mute_job_events(&self, master: u64, is_muted: bool) {
+        if let Ok(master) = self.find::<Master>(master) {
+            master.try_inspect(|master| master.mute_job_events(is_muted));
+        }
+    }
+}
+
+fn event(event: MasterEvent) -> RecipeEvent {
+    let worker = |kind, worker| RecipeEvent { worker, ..RecipeEvent::of(kind) };
+    match event {
+        MasterEvent::Elected { token } => {
+            RecipeEvent { token, ..RecipeEvent::of(RecipeEventKind::MasterElected) }
+        }
+        MasterEvent::Deposed { reason } => {
+            RecipeEvent { reason, ..RecipeEvent::of(RecipeEventKind::MasterDeposed) }
+        }
+        MasterEvent::WorkerJoined { worker: id } => worker(RecipeEventKind::WorkerJoined, id),
+        MasterEvent::WorkerLeft { worker: id } => worker(RecipeEventKind::WorkerLeft, id),
+        MasterEvent::Asked(request) => worker_wanted(request),
+        MasterEvent::Assigned { task, worker } => {
+            RecipeEvent { worker, ..RecipeEvent::task(RecipeEventKind::TaskAssigned, task) }
+        }
+        MasterEvent::Reassigned { task, from } => {
+            RecipeEvent { worker: from, ..RecipeEvent::task(RecipeEventKind::TaskReassigned, task) }
+        }
+        MasterEvent::Completed { task, worker } => {
+            RecipeEvent { worker, ..RecipeEvent::task(RecipeEventKind::TaskCompleted, task) }
+        }
+        MasterEvent::Dead { task, reason } => {
+            RecipeEvent { reason, ..RecipeEvent::task(RecipeEventKind::TaskDead, task) }
+        }
+    }
+}
+
+/// Builds the event that asks a custom strategy to choose a worker.
+///
+/// The strategy needs the task and the list of available workers, but an event cannot contain a
+/// list. We therefore encode both as JSON in the event's payload. The JSON field names come from
+/// the API table.
+fn worker_wanted(request: Question) -> RecipeEvent {
+    let Question { job: task, priority, attempt, needs, size, workers } = request;
+    let worker = |free_worker: &FreeWorker| {
+        let FreeWorker { worker, load, capacity, abilities } = free_worker;
+        json!({"worker": worker, "load": load, "capacity": capacity, "abilities": abilities})
+    };
+    let workers: Vec<_> = workers.iter().map(worker).collect();
+    let payload = json!({
+        "task": task.as_str(), "priority": priority, "attempt": attempt, "needs": needs,
+        "size": size, "workers": workers,
+    });
+    let payload = payload.to_string().into();
+    RecipeEvent { attempt, payload, ..RecipeEvent::task(RecipeEventKind::WorkerWanted, task) }
+}
