@@ -1,18 +1,14 @@
 //! Dispatches the operations whose entries have no function.
 
-mod provide;
-mod worker;
-
 use std::sync::Arc;
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, ready};
 use pinfold_recipes::internal::JobStore;
 use pinfold_recipes::internal::testing::{self, Agenda};
-use worker::{is_job_report, outcome};
 
 use super::{RECIPES, Recipe};
-use crate::invocation::{Invocation, task_id};
+use crate::invocation::Invocation;
 use crate::jobs::AppOperation;
 use crate::running::Recipes;
 use crate::{Error, Value};
@@ -37,29 +33,9 @@ pub(super) fn run_in_memory(
     agenda: &mut Agenda,
     mut call: Invocation,
 ) -> Result<Value, Error> {
-    if call.recipe() != "app" {
-        return report(queue, agenda, call);
-    }
     let reply =
         AppOperation::parse(&mut call)?.run(&mut JobStore::Memory(queue, agenda)).now_or_never();
     reply.unwrap_or_else(|| Err(Error::panic("an operation in memory has tried to wait")))
-}
-
-/// Applies the report of a running attempt.
-fn report(
-    queue: &mut testing::MemoryQueue,
-    agenda: &mut Agenda,
-    mut call: Invocation,
-) -> Result<Value, Error> {
-    let job = task_id(&call.text("task")?)?;
-    match call.operation.name {
-        "worker_progress" => queue.report(&job, call.number("token")?, call.bytes("data")?),
-        "worker_complete" | "worker_settle" => {
-            queue.finish(agenda, &job, call.number("token")?, outcome(call.verb(), &mut call)?);
-        }
-        _ => return Err(not_implemented(&call)),
-    }
-    Ok(Value::Done)
 }
 
 impl Recipes {
@@ -69,12 +45,8 @@ impl Recipes {
         self: &Arc<Self>,
         call: Invocation,
     ) -> BoxFuture<'_, Result<Value, Error>> {
-        let (ticket, verb) = (call.ticket, call.verb());
         match call.recipe() {
             "app" => self.run_app(call).boxed(),
-            "worker" if verb == "provide" => self.run_provide(call).boxed(),
-            "worker" if is_job_report(verb) => self.run_job_report(verb, call).boxed(),
-            "worker" => self.run_worker(ticket, verb, call).boxed(),
             _ => ready(Err(not_implemented(&call))).boxed(),
         }
     }

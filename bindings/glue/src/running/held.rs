@@ -5,13 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use pinfold_client as core;
-use pinfold_recipes::internal::{release_shared_claim, wait_for_loss};
+use pinfold_recipes::internal::{ProvidedHold, release_shared_claim, wait_for_loss};
 use pinfold_recipes::{Consumption, Hold};
 
 use super::Recipes;
 use super::recipe::Recipe;
 use crate::value::{Field, Record};
-use crate::{RecipeEvent, RecipeEventKind, Value};
+use crate::{Error, RecipeEvent, RecipeEventKind, Value};
 
 /// A resource that the client holds until it is released or lost.
 pub(crate) enum Resource {
@@ -122,5 +122,23 @@ impl Recipes {
     /// Calls `inspect` on a term. Returns `None` if the term has ended.
     pub(crate) fn with_term<R>(&self, term: u64, inspect: impl FnOnce(&Hold) -> R) -> Option<R> {
         self.find::<Held>(term).ok()?.try_inspect(|held| inspect(&held.resource))
+    }
+
+    /// Returns a view of the hold `recipe`, which may have ended. Every handle that this client has
+    /// issued is below `next_ticket`.
+    pub(crate) fn provided_hold(
+        &self,
+        recipe: u64,
+        next_ticket: u64,
+    ) -> Result<ProvidedHold, Error> {
+        if let Some(hold) = self.with_term(recipe, ProvidedHold::of) {
+            return Ok(hold.until(self.closing()));
+        }
+        // The order of the two lookups matters, because a hold can end between them.
+        let is_other = self.find::<Held>(recipe).is_err() && self.is_running(recipe);
+        if is_other || !(1..next_ticket).contains(&recipe) {
+            return Err(Error::invalid_handle(recipe, Held::DESCRIPTION));
+        }
+        Ok(ProvidedHold::default())
     }
 }

@@ -6,14 +6,17 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::OptionFuture;
 use pinfold_client as core;
-use pinfold_recipes::internal::{AppWorker, FailedAttempt, Handover, HostHandle};
-use pinfold_recipes::{Assignment, Cause, Worker, WorkerEvent};
+use pinfold_recipes::internal::{AppWorker, FailedAttempt, Handover, HostHandle, Start};
+use pinfold_recipes::{Assignment, AttemptDetails, Cause, Worker, WorkerEvent};
 
+use super::Recipes;
 use super::recipe::Recipe;
 use crate::inbox::Inbox;
+use crate::invocation::task_id;
 use crate::{RecipeEvent, RecipeEventKind as Kind};
 
 /// The handle that keeps a worker running.
@@ -140,6 +143,48 @@ impl HostedWorker {
             WorkerEvent::SessionLost => RecipeEvent::of(Kind::SessionLost),
             WorkerEvent::SessionRenewed => RecipeEvent::of(Kind::SessionRenewed),
         }
+    }
+}
+
+impl Recipes {
+    /// Calls `inspect` on a worker without blocking. Returns `None` if it is stopping or has ended.
+    pub(crate) fn inspect_worker<R>(
+        &self,
+        worker: u64,
+        inspect: impl FnOnce(&HostedWorker) -> R,
+    ) -> Option<R> {
+        self.find::<HostedWorker>(worker).ok()?.try_inspect(inspect)
+    }
+
+    /// Returns `true` if the worker still holds the assignment of `job` with the given fencing
+    /// token.
+    pub(crate) fn holds_task(&self, worker: u64, job: &str, token: i64) -> bool {
+        let Ok(job) = task_id(job) else { return false };
+        self.inspect_worker(worker, |hosted| hosted.host.holds(&(job, token))).unwrap_or(false)
+    }
+
+    /// Returns the details of an assignment, or `None` if the worker no longer holds it.
+    pub(crate) fn job_details(&self, worker: u64, job: &str, token: i64) -> Option<AttemptDetails> {
+        let job = task_id(job).ok()?;
+        self.inspect_worker(worker, |hosted| hosted.host.details(&(job, token)))?
+    }
+
+    /// Describes the attempt of an `Assigned` event, if the host may run it now.
+    pub(crate) fn admit_job(&self, worker: u64, job: &str, token: i64) -> Option<Start> {
+        let job = task_id(job).ok()?;
+        self.inspect_worker(worker, |hosted| hosted.host.admit(&job, token))?
+    }
+
+    /// Starts to commit the result of a job, unless the worker has lost the job or has stopped.
+    pub(crate) fn complete_job(&self, worker: u64, job: &str, token: i64, result: Bytes) {
+        let Ok(job) = task_id(job) else { return };
+        self.inspect_worker(worker, |hosted| hosted.host.report_detached(&(job, token), result));
+    }
+
+    /// Frees the slot of a revoked job for which the host reports no outcome.
+    pub(crate) fn free_slot(&self, worker: u64, job: &str, token: i64) {
+        let Ok(job) = task_id(job) else { return };
+        self.inspect_worker(worker, |hosted| hosted.host.free_slot(&(job, token)));
     }
 }
 

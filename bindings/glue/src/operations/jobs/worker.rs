@@ -2,9 +2,18 @@
 
 pub(crate) mod host;
 
-use super::claim::{PROGRESS, REASON, RESULT, RETRYABLE, TOKEN, TRACE};
+use std::time::Duration;
+
+use pinfold_recipes::internal::testing::{Agenda, MemoryQueue};
+use pinfold_recipes::internal::{HandlerOutcome, drain_for, wait_for_return};
+use pinfold_recipes::{Failure, JobId, Worker, WorkerOptions};
+
+use super::claim::{PROGRESS, REASON, RESULT, RETRYABLE, TOKEN, TRACE, failure};
 use crate::api::{Default, Kind, Operation, arg, opt};
-use crate::operations::{Entry, HANDLE, JOB_ID, Ordering, ROOT};
+use crate::invocation::{Invocation, task_id};
+use crate::operations::{Entry, HANDLE, JOB_ID, ROOT};
+use crate::running::{HostedWorker, Ordering, Recipes, WorkerKind};
+use crate::{Error, Value};
 
 pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
@@ -38,7 +47,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "recipe",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, call| recipes.start_worker(call, &[]).await)
     .needs_listener(),
     Operation {
         name: "worker_complete",
@@ -49,7 +58,14 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let outcome = HandlerOutcome::Done(call.bytes("result")?);
+        recipes.finish_job(call, outcome).await
+    })
+    .in_memory(|queue, agenda, mut call| {
+        let outcome = HandlerOutcome::Done(call.bytes("result")?);
+        finish_in_memory(queue, agenda, call, outcome)
+    })
     .without_method(),
     Operation {
         name: "worker_fail",
@@ -59,7 +75,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let (failure, trace) = failure(&mut call)?;
+        recipes.finish_job(call, failed(failure, trace, None)).await
+    })
     .without_method(),
     Operation {
         name: "worker_retry",
@@ -82,7 +101,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let delay = Duration::from_millis(call.milliseconds("delay_ms")?);
+        let outcome = failed(call.text("reason")?.into(), call.text("trace")?, Some(delay));
+        recipes.finish_job(call, outcome).await
+    })
     .without_method(),
     Operation {
         name: "worker_release",
@@ -92,7 +115,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, call| {
+        recipes.finish_job(call, HandlerOutcome::GivenBack).await
+    })
     .without_method(),
     Operation {
         name: "worker_progress",
@@ -102,7 +127,19 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Inline)
+    .runs(Ordering::Inline, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let running = recipes.find::<HostedWorker>(recipe)?;
+        let job = AssignmentRef::of(&mut call)?;
+        let data = call.bytes("data")?;
+        // A report waits while the client is disconnected, which must not delay a stop.
+        running.wait(recipe, async |hosted| hosted.host.progress(&job, &data).await).await??;
+        Ok(Value::Done)
+    })
+    .in_memory(|queue, _, mut call| {
+        queue.report(&task_id(&call.text("task")?)?, call.number("token")?, call.bytes("data")?);
+        Ok(Value::Done)
+    })
     .without_method(),
     Operation {
         name: "worker_pause",
@@ -113,7 +150,13 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let worker = recipes.find::<HostedWorker>(recipe)?;
+        // This fails if another caller stops the worker, which then accepts no jobs anyway.
+        let _ = worker.wait(recipe, async |hosted| hosted.kind.worker().pause().await).await;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "worker_resume",
         doc: "Resumes accepting new jobs.",
@@ -121,7 +164,13 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let worker = recipes.find::<HostedWorker>(recipe)?;
+        // This fails if another caller stops the worker, which then accepts no jobs anyway.
+        let _ = worker.wait(recipe, async |hosted| hosted.kind.worker().resume().await).await;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "worker_drain",
         doc: "Stops accepting new jobs, and waits until the current jobs have finished and the \
@@ -131,7 +180,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        recipes.services.stop::<HostedWorker>(recipe, recipes.drain_worker(recipe)).await
+    })
     .drains()
     .ends_handle(),
     Operation {
@@ -152,6 +204,114 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_HANDLE"],
     }
-    .ordered(Ordering::Plain)
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let grace = Duration::from_millis(call.milliseconds("grace_ms")?);
+        recipes.services.stop::<HostedWorker>(recipe, recipes.stop_worker(recipe, grace)).await
+    })
     .ends_handle(),
 ];
+
+impl Recipes {
+    /// Starts a worker that has the handlers with these names. An empty name is the unnamed one.
+    async fn start_worker(
+        &self,
+        mut call: Invocation,
+        handlers: &[String],
+    ) -> Result<Value, Error> {
+        let options = WorkerOptions::new(call.text("id")?, call.u32("capacity")?);
+        let mut options = WorkerOptions { abilities: call.strings("abilities")?, ..options };
+        // A worker that declares no handler already receives the unnamed jobs.
+        if handlers != [""] {
+            options = options.with_functions(handlers.iter().map(String::as_str));
+        }
+        let worker = Worker::start(&self.session, &call.text("root")?, options).await?;
+        Ok(self.register_worker(call.ticket, WorkerKind::Plain(worker)))
+    }
+
+    fn register_worker(&self, ticket: u64, kind: WorkerKind) -> Value {
+        self.services.add::<HostedWorker>(ticket);
+        let limit = self.session.options().unread_event_limit;
+        self.register(ticket, HostedWorker::new(kind, ticket, self.inbox.clone(), limit))
+    }
+
+    /// Waits until a worker has finished its jobs and has unregistered.
+    async fn drain_worker(&self, recipe: u64) -> Result<Value, Error> {
+        let worker = self.find::<HostedWorker>(recipe)?;
+        worker.wait(recipe, async |hosted| hosted.kind.worker().drain().await).await?;
+        Ok(Value::Done)
+    }
+
+    /// Stops a worker, after giving it up to `grace` to finish its jobs.
+    async fn stop_worker(&self, recipe: u64, grace: Duration) -> Result<Value, Error> {
+        let drain = async |hosted: &HostedWorker| match &hosted.kind {
+            WorkerKind::Plain(worker) => !grace.is_zero() && drain_for(worker, grace).await,
+            WorkerKind::App(app) => app.drain_within(grace).await,
+        };
+        if self.find::<HostedWorker>(recipe)?.wait(recipe, drain).await? {
+            return Ok(Value::Done);
+        }
+
+        let returning = self.inspect_worker(recipe, |hosted| wait_for_return(hosted.kind.worker()));
+        if let Some(returning) = returning {
+            self.services.record_return(recipe, Box::pin(returning));
+        }
+        let stop = async |hosted: HostedWorker| match hosted.kind {
+            WorkerKind::Plain(worker) if grace.is_zero() => worker.stop().await,
+            WorkerKind::Plain(worker) => worker.stop_within(Duration::ZERO).await,
+            WorkerKind::App(app) => app.stop().await,
+        };
+        self.stop_with(recipe, stop).await
+    }
+
+    /// Completes, fails or releases an assigned job.
+    async fn finish_job(
+        &self,
+        mut call: Invocation,
+        outcome: HandlerOutcome,
+    ) -> Result<Value, Error> {
+        let recipe = call.handle()?;
+        let running = self.find::<HostedWorker>(recipe)?;
+        let job = AssignmentRef::of(&mut call)?;
+        // The worker repeats a rejected outcome until it stops.
+        running.write(recipe, async |hosted| hosted.host.finish(&job, outcome).await).await??;
+        Ok(Value::Done)
+    }
+}
+
+fn finish_in_memory(
+    queue: &mut MemoryQueue,
+    agenda: &mut Agenda,
+    mut call: Invocation,
+    outcome: HandlerOutcome,
+) -> Result<Value, Error> {
+    queue.finish(agenda, &task_id(&call.text("task")?)?, call.number("token")?, outcome);
+    Ok(Value::Done)
+}
+
+fn failed(failure: Failure, trace: String, delay: Option<Duration>) -> HandlerOutcome {
+    HandlerOutcome::Failed { failure, trace, error_type: None, delay }
+}
+
+/// Identifies an assignment by its job ID and, optionally, its fencing token.
+struct AssignmentRef {
+    job: JobId,
+    token: Option<i64>,
+}
+
+impl AssignmentRef {
+    fn of(call: &mut Invocation) -> Result<AssignmentRef, Error> {
+        let token = Some(call.number("token")?).filter(|token| *token != 0);
+        Ok(AssignmentRef { job: task_id(&call.text("task")?)?, token })
+    }
+}
+
+impl pinfold_recipes::JobRef for AssignmentRef {
+    fn job(&self) -> &JobId {
+        &self.job
+    }
+
+    fn token(&self) -> Option<i64> {
+        self.token
+    }
+}

@@ -1,8 +1,17 @@
 //! The private operations of a worker.
 
+use std::time::Duration;
+
+use pinfold_recipes::internal::{AppHost, HandlerEnding, HandlerOutcome, stopped_worker_error};
+use pinfold_recipes::{ScheduleDefinition, from_json};
+
+use super::{failed, finish_in_memory};
 use crate::api::{Arg, Kind, Operation, arg};
+use crate::invocation::{Invocation, retention_period, task_id};
 use crate::operations::jobs::claim::TOKEN;
-use crate::operations::{Entry, HANDLE, JOB_ID, Ordering, ROOT};
+use crate::operations::{Entry, HANDLE, JOB_ID, ROOT};
+use crate::running::{HostedWorker, Ordering, WorkerKind};
+use crate::{Error, Value};
 
 const WORKER_ID: Arg =
     arg("id", Kind::Text, "The ID of this worker. If empty, a unique ID is generated.");
@@ -29,7 +38,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "recipe",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let handlers = call.strings("handlers")?;
+        recipes.start_worker(call, &handlers).await
+    }),
     Operation {
         name: "worker_serve_app",
         doc: "Stores an App's schedules, and starts its worker with a master candidate. The worker \
@@ -50,7 +62,12 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "recipe",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let app = app(&mut call)?;
+        let builder = app.worker().id(call.text("id")?).capacity(call.u32("capacity")?);
+        let worker = builder.start(&recipes.session).await?;
+        Ok(recipes.register_worker(call.ticket, WorkerKind::App(worker)))
+    }),
     Operation {
         name: "worker_provide",
         doc: "Gives an App's worker an ability during a hold. Completes once the hold has ended \
@@ -64,7 +81,23 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT", "INVALID_STATE"],
     }
-    .ordered(Ordering::OutlastsClose),
+    .runs(Ordering::OutlastsClose, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let ability = call.text("ability")?;
+        let hold = call.hold()?;
+        let grace = Duration::from_millis(call.milliseconds("grace_ms")?);
+
+        // A borrow of the worker would keep it from being stopped.
+        let provider = |hosted: &HostedWorker| match &hosted.kind {
+            WorkerKind::App(app) => Some(app.provider()),
+            WorkerKind::Plain(_) => None,
+        };
+        let found = recipes.find::<HostedWorker>(recipe).ok();
+        let provider = found.and_then(|worker| worker.try_inspect(provider).flatten());
+        let provider = provider.ok_or_else(|| stopped_worker_error(&ability))?;
+        provider.provide(&ability, &hold, grace).await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "worker_left_work",
         doc: "Reports that a stopped handler leaves work running, or that this work has ended. \
@@ -78,7 +111,23 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "truth",
         errors: &["INVALID_HANDLE", "INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let recipe = call.handle()?;
+        let job = task_id(&call.text("task")?)?;
+        let token = call.number("token")?;
+        let is_running = call.boolean("is_running")?;
+        let report = async |HostedWorker { host, .. }: &HostedWorker| {
+            if !is_running {
+                host.remove_left_work(&job, token);
+            } else if host.add_left_work(&job, token) {
+                host.wait_until_left_work_is_listed().await;
+            } else {
+                return false;
+            }
+            true
+        };
+        recipes.find::<HostedWorker>(recipe)?.wait(recipe, report).await.map(Value::Bool)
+    }),
     Operation {
         name: "worker_settle",
         doc: "Settles a job whose handler ended without a result.",
@@ -95,5 +144,38 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["CLAIM_LOST", "INVALID_HANDLE", "INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs(Ordering::Plain, &async |recipes, mut call| {
+        let outcome = ending(&mut call)?;
+        recipes.finish_job(call, outcome).await
+    })
+    .in_memory(|queue, agenda, mut call| {
+        let outcome = ending(&mut call)?;
+        finish_in_memory(queue, agenda, call, outcome)
+    }),
 ];
+
+/// Reads the description of an App from the arguments of `worker_serve_app`.
+fn app(call: &mut Invocation) -> Result<AppHost, Error> {
+    let schedules: Vec<ScheduleDefinition> = from_json(call.text("schedules")?.as_bytes())?;
+    Ok(AppHost::new(call.text("root")?)
+        .tasks(call.strings("tasks")?)
+        .schedules(schedules)
+        .aliases(call.properties("aliases")?)
+        .definitions(from_json(call.text("definitions")?.as_bytes())?)
+        .abilities(call.strings("abilities")?)
+        .keep_results(retention_period(call.milliseconds("keep_results_ms")?))
+        .keep_failed(retention_period(call.milliseconds("keep_failed_ms")?))
+        .max_results(call.u32("max_results")?.into()))
+}
+
+/// Reads how a handler ended from the arguments of `worker_settle`.
+fn ending(call: &mut Invocation) -> Result<HandlerOutcome, Error> {
+    Ok(match from_json::<HandlerEnding>(call.text("ending")?.as_bytes()) {
+        Ok(ending) => ending.into(),
+        // The attempt must still end, or the job would keep its slot.
+        Err(error) => {
+            let reason = format!("cannot report how the handler ended: {error}");
+            failed(reason.into(), String::new(), None)
+        }
+    })
+}
