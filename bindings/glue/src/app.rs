@@ -106,7 +106,5 @@ pub async fn result(
 pub fn task_options(values: Vec<Argument>) -> Result<TaskOptions, crate::Error> {
     let target = ["/".into(), bytes::Bytes::new().into()];
     let arguments = target.into_iter().chain(values).collect();
-    operations::jobs::options::task_options(
-        &mut RecipeCall::new("task_queue_submit", arguments)?.invocation,
-    )
+    operations::task_options(&mut RecipeCall::new("task_queue_submit", arguments)?.invocation)
 }

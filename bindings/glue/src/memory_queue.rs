@@ -10,7 +10,7 @@ use pinfold_system::internal::lock;
 
 use crate::fork::without_forks;
 use crate::invocation::task_id;
-use crate::jobs::described;
+use crate::operations::described;
 use crate::{Error, Op, Value};
 
 /// A handle to a queue in memory, which any thread can use. A forked child has its own copy of the

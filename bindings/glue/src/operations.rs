@@ -4,14 +4,13 @@
 //! function. A function takes the arguments from its call by name.
 
 mod barrier;
-pub(crate) mod by_name;
 mod cache;
 mod call;
 mod counter;
 mod election;
 mod entry;
 mod group;
-pub(crate) mod jobs;
+mod jobs;
 mod lock;
 mod locking_queue;
 mod partitioner;
@@ -22,10 +21,11 @@ mod view;
 
 pub use call::RecipeCall;
 pub use entry::{Entry, Methods};
+pub(crate) use jobs::options::task_options;
+pub(crate) use jobs::records::described;
 use serde::Serialize;
 
 use crate::api::{Arg, Default, Kind, arg, opt};
-use crate::running::Ordering;
 
 /// A group of high-level operations that are built from session requests.
 ///

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use pinfold_recipes::TaskOptions;
+use pinfold_recipes::internal::Retention;
 pub use pinfold_recipes::internal::{
     CallInput, Dialect, SubmitOnce, TaskCall, Template, Templates,
 };
-use pinfold_recipes::internal::{JobBatch, Retention};
 
 use crate::invocation::{Invocation, task_id};
 use crate::{Error, Op};
@@ -53,11 +53,6 @@ pub fn take_receipts(attempt: &mut SubmitOnce, op: Op) -> Result<Vec<String>, Er
 pub(crate) fn jobs(op: Op) -> Result<Vec<(Bytes, TaskOptions)>, Error> {
     let (template, calls) = calls(&mut submission(op)?)?;
     Ok(template.jobs(&calls)?)
-}
-
-pub(crate) fn job_batch(call: &mut Invocation) -> Result<JobBatch, Error> {
-    let (template, calls) = calls(call)?;
-    Ok(template.batch(&calls, &call.strings("receipts")?, call.boolean("is_many")?)?)
 }
 
 fn submission(op: Op) -> Result<Invocation, Error> {

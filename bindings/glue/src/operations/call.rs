@@ -61,7 +61,6 @@ impl RecipeCall {
                 let queue = recipes.task_queue(&mut call)?;
                 function.start(JobStore::Servers(&queue), call).await
             }
-            Run::ByName => recipes.run_by_name(call).await,
         }
     }
 
@@ -81,7 +80,6 @@ impl RecipeCall {
                     Err(Error::panic("an operation in memory has tried to wait"))
                 })
             }
-            (Run::ByName, None) => super::by_name::run_in_memory(queue, agenda, invocation),
             (Run::Client(_), None) => {
                 Err(Error::invalid_argument(format!("a queue in memory cannot run {}", entry.name)))
             }

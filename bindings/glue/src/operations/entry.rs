@@ -73,8 +73,6 @@ pub(super) enum Run {
     Client(&'static dyn ClientFunction),
     /// A function of the jobs of an App, which are on the servers or in memory.
     Store(&'static dyn for<'a> StoreFunction<'a>),
-    /// An arm of `Recipes::run_by_name`.
-    ByName,
 }
 
 /// An async function of a client's recipes. Each future is boxed separately, because a combined
@@ -126,10 +124,6 @@ impl Operation {
         function: &'static (impl AsyncFn(JobStore<'_>, Invocation) -> Reply + for<'a> StoreFunction<'a>),
     ) -> Entry {
         self.into_entry(ordering, Run::Store(function))
-    }
-
-    pub(super) const fn ordered(self, ordering: Ordering) -> Entry {
-        self.into_entry(ordering, Run::ByName)
     }
 
     const fn into_entry(self, ordering: Ordering, run: Run) -> Entry {

@@ -1,9 +1,15 @@
 //! The operations on a whole App: its jobs, its pause and its schedules.
 
-use crate::Value;
+use pinfold_recipes::internal::inspect::{JobQuery, PageRange};
+use pinfold_recipes::internal::{ScheduleInfo, parse_job_id};
+use pinfold_recipes::{JobId, ScheduleDefinition, from_json};
+
+use super::records::{described, description, view};
 use crate::api::{Kind, Operation, arg};
-use crate::invocation::retention_period;
-use crate::operations::{Entry, Ordering, ROOT};
+use crate::invocation::{Invocation, retention_period};
+use crate::operations::{Entry, ROOT};
+use crate::running::Ordering;
+use crate::{Error, Value};
 
 pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
@@ -21,7 +27,12 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "records",
         errors: &["INVALID_ARGUMENT", "NO_NODE"],
     }
-    .ordered(Ordering::Plain),
+    .runs_on_store(Ordering::Plain, &async |mut store, mut call| {
+        let (query, range) = (query(&mut call)?, range(&mut call)?);
+        let workflow = optional_job(&mut call, "workflow")?;
+        let jobs = store.jobs(&query, workflow.as_ref(), &range).await?;
+        Ok(Value::Records(jobs.into_iter().map(view).collect()))
+    }),
     Operation {
         name: "app_counts",
         doc: "Returns the number of jobs in each state, as a description in JSON.",
@@ -29,7 +40,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "record",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs_on_store(Ordering::Plain, &async |mut store, _| Ok(description(&store.counts().await?))),
     Operation {
         name: "app_find",
         doc: "Returns a description in JSON and the data of the job with a key, or null.",
@@ -37,7 +48,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "record",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Plain),
+    .runs_on_store(Ordering::Plain, &async |mut store, mut call| {
+        let job = store.find(&call.text("key")?).await?;
+        Ok(job.map_or(Value::Null, |job| Value::Record(described(&job, Some(job.data.clone())))))
+    }),
     Operation {
         name: "app_pause",
         doc: "Keeps all jobs from starting.",
@@ -45,7 +59,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &[],
     }
-    .ordered(Ordering::Switch),
+    .runs_on_store(Ordering::Switch, &async |mut store, _| {
+        store.pause().await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "app_resume",
         doc: "Ends the pause of an App.",
@@ -53,7 +70,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &[],
     }
-    .ordered(Ordering::Switch),
+    .runs_on_store(Ordering::Switch, &async |mut store, _| {
+        store.resume().await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "app_add_schedule",
         doc: "Adds or replaces a schedule, unless a declared schedule has its name.",
@@ -61,7 +81,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "done",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Switch),
+    .runs_on_store(Ordering::Switch, &async |mut store, mut call| {
+        let schedule: ScheduleDefinition = from_json(call.text("definition")?.as_bytes())?;
+        store.add_schedule(&schedule).await?;
+        Ok(Value::Done)
+    }),
     Operation {
         name: "app_remove_schedule",
         doc: "Removes a schedule unless it is declared, and returns whether it existed.",
@@ -69,7 +93,9 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "truth",
         errors: &["INVALID_ARGUMENT"],
     }
-    .ordered(Ordering::Switch),
+    .runs_on_store(Ordering::Switch, &async |mut store, mut call| {
+        Ok(Value::Bool(store.remove_schedule(&call.text("schedule")?).await?))
+    }),
     Operation {
         name: "app_schedules",
         doc: "Returns a description in JSON and the payload of each schedule, sorted by name.",
@@ -77,7 +103,10 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         result: "records",
         errors: &[],
     }
-    .ordered(Ordering::Plain),
+    .runs_on_store(Ordering::Plain, &async |mut store, _| {
+        let record = |info: &ScheduleInfo| described(info, Some(info.payload()));
+        Ok(Value::Records(store.schedules().await?.iter().map(record).collect()))
+    }),
     Operation {
         name: "task_queue_expect_retention",
         doc: "Logs a warning, now or later, if the masters keep finished jobs for less time.",
@@ -96,3 +125,22 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         Ok(Value::Done)
     }),
 ];
+
+fn query(call: &mut Invocation) -> Result<JobQuery, Error> {
+    let state = call.text("state")?;
+    let states = Vec::from_iter((!state.is_empty()).then(|| state.parse()).transpose()?);
+    Ok(JobQuery { states, tasks: call.strings("names")?, ..JobQuery::default() })
+}
+
+fn range(call: &mut Invocation) -> Result<PageRange, Error> {
+    Ok(PageRange {
+        after: optional_job(call, "after")?,
+        is_descending: call.boolean("newest_first")?,
+        limit: call.u32("limit")?,
+    })
+}
+
+fn optional_job(call: &mut Invocation, name: &str) -> Result<Option<JobId>, Error> {
+    let id = call.text(name)?;
+    Ok((!id.is_empty()).then(|| parse_job_id(&id)).transpose()?)
+}

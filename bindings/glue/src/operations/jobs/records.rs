@@ -1,6 +1,10 @@
-//! Converts what a task queue reports to the API table's records.
+//! Converts what a task queue reports to records.
 
+use bytes::Bytes;
+use pinfold_recipes::internal::inspect::JobView;
 use pinfold_recipes::{Cause, JobId, JobResult, JobStatus, Latency, QueueCounts, QueueMetrics};
+use serde::Serialize;
+use serde_json::json;
 
 use crate::error::code;
 use crate::value::{Field, Record};
@@ -23,7 +27,7 @@ pub(super) fn result(root: &str, done: JobResult, cause: Option<Cause>) -> Resul
     }
 }
 
-pub(crate) fn status(status: JobStatus) -> Record {
+pub(super) fn status(status: JobStatus) -> Record {
     let JobStatus { job: task, state, attempt, worker, setback, waits_for } = status;
     let (cause, reason) =
         setback.map(|(cause, reason)| (cause.as_str(), reason)).unwrap_or_default();
@@ -88,6 +92,21 @@ pub(super) fn counts(counts: QueueCounts) -> Record {
     ])
 }
 
-pub(crate) fn task_ids(tasks: &[JobId]) -> Value {
+pub(super) fn task_ids(tasks: &[JobId]) -> Value {
     Value::Paths(tasks.iter().map(ToString::to_string).collect())
+}
+
+/// Returns a record with a description in JSON.
+pub(super) fn description(value: &impl Serialize) -> Value {
+    Value::Record(Record::new([("description", Field::Text(json!(value).to_string()))]))
+}
+
+/// Returns a record with a description in JSON, and the data that the description leaves out.
+pub(crate) fn described(value: &impl Serialize, data: Option<Bytes>) -> Record {
+    let description = Field::Text(json!(value).to_string());
+    Record::new([("description", description), ("data", data.map_or(Field::Null, Field::Bytes))])
+}
+
+pub(super) fn view(job: JobView) -> Record {
+    described(&job, job.payload.clone())
 }
