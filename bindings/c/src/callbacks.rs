@@ -204,7 +204,7 @@ impl Listener {
                 .map_or(Ok(()), |error| self.call_with_error(on_error, error));
         }
         let Some(callback) = self.function() else { return Ok(()) };
-        let task = c_string(&event.task);
+        let task = c_string(&event.job);
         let worker = c_string(&event.worker);
         let reason = c_string(&event.reason);
         let path = c_string(&event.path);

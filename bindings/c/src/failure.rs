@@ -86,7 +86,7 @@ impl From<Error> for Failure {
             path: error.path.as_deref().map(c_string),
             outcome: error.outcome as i32,
             op_index: error.op_index,
-            task_cause: error.task_cause,
+            task_cause: error.job_cause,
         }
     }
 }

@@ -142,7 +142,7 @@ impl Reply {
         match value {
             Value::Number(number) => self.number = number,
             Value::Bool(flag) => self.number = flag.into(),
-            Value::Task(task) => self.task = Some(c_string(&task)),
+            Value::Job(job) => self.task = Some(c_string(&job)),
             Value::Recipe(recipe) => self.recipe = recipe,
             Value::Record(record) => self.fill_from_record(record),
             Value::Records(records) => {

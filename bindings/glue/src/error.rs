@@ -34,7 +34,7 @@ pub struct Error {
     /// The index of the operation that failed, if the call was a `multi`.
     pub op_index: Option<usize>,
     /// The cause of the dead letter, such as `cancelled`, if the code is `TASK_FAILED`.
-    pub task_cause: Option<&'static str>,
+    pub job_cause: Option<&'static str>,
 }
 
 impl Error {
@@ -47,7 +47,7 @@ impl Error {
             path: None,
             outcome: Outcome::NotApplied,
             op_index: None,
-            task_cause: None,
+            job_cause: None,
         }
     }
 
@@ -111,7 +111,7 @@ impl From<client::Error> for Error {
             path: error.path().map(str::to_owned),
             outcome: error.outcome(),
             op_index: error.op_index(),
-            task_cause: None,
+            job_cause: None,
         }
     }
 }

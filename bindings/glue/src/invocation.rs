@@ -163,10 +163,15 @@ impl Invocation {
         }
     }
 
+    /// Takes the ID of a job. In the public operations, that argument is called `task`.
+    pub(crate) fn job_id(&mut self) -> Result<JobId, Error> {
+        job_id(&self.text("task")?)
+    }
+
     pub(crate) fn job(&mut self) -> Result<JobHandle, Error> {
         match self.take("job") {
             Argument::Job(job) => Ok(job),
-            Argument::Text(id) => Ok(JobHandle::new(task_id(&id)?, Vec::new())),
+            Argument::Text(id) => Ok(JobHandle::new(job_id(&id)?, Vec::new())),
             _ => Err(self.wrong_type("job", "a job")),
         }
     }
@@ -186,9 +191,9 @@ impl Invocation {
     }
 }
 
-/// Parses an argument that holds the ID of a task.
-pub(crate) fn task_id(task: &str) -> Result<JobId, Error> {
-    parse_job_id(task).map_err(|error| Error::without_code(&error))
+/// Parses an argument that holds the ID of a job.
+pub(crate) fn job_id(text: &str) -> Result<JobId, Error> {
+    parse_job_id(text).map_err(|error| Error::without_code(&error))
 }
 
 /// Converts a retention period in milliseconds to a `Duration`. 0 means forever and returns `None`.

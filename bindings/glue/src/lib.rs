@@ -60,7 +60,7 @@ pub use server::{Server, ServerOptions};
 pub use value::{Field, Item, RecipeEvent, RecipeEventKind, Record, Value};
 pub use waker::Waker;
 
-/// Checks a task's metadata as a submission does, without a client.
+/// Checks a job's metadata as a submission does, without a client.
 ///
 /// # Errors
 ///

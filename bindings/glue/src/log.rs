@@ -271,7 +271,7 @@ fn level_number(level: Level) -> i32 {
 impl Subscriber for Recorder {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
         let target = metadata.target();
-        // Don't record the log events for failed task attempts. The binding reports those failures
+        // Don't record the log events for failed job attempts. The binding reports those failures
         // itself, because it has the original exception. Only the commands log a job's steps.
         if target.starts_with("pinfold") && target != FAILED_ATTEMPT && target != JOB_LOG {
             // The level can change at run time, so `tracing` must not cache the decision.
@@ -321,7 +321,7 @@ impl Subscriber for Recorder {
 }
 
 /// Escapes control characters other than line feeds and tabs. A message can contain the failure
-/// reason of a task, which must not be able to send commands to a terminal.
+/// reason of a job, which must not be able to send commands to a terminal.
 fn escape_controls(message: &str) -> String {
     let mut escaped = String::with_capacity(message.len());
     for character in message.chars() {

@@ -9,7 +9,7 @@ use pinfold_recipes::internal::testing::{self, Agenda};
 use pinfold_system::internal::lock;
 
 use crate::fork::without_forks;
-use crate::invocation::task_id;
+use crate::invocation::job_id;
 use crate::operations::described;
 use crate::{Error, Op, Value};
 
@@ -61,7 +61,7 @@ impl MemoryQueue {
     ///
     /// Returns `INVALID_ARGUMENT` if `job` is not an ID.
     pub fn start(&self, now_ms: i64, job: &str) -> Result<Value, Error> {
-        let job = task_id(job)?;
+        let job = job_id(job)?;
         let started = self.at(now_ms, |queue, agenda| queue.start(agenda, &job));
         let record = |(start, payload)| Value::Record(described(&start, Some(payload)));
         Ok(started.map_or(Value::Null, record))
@@ -73,7 +73,7 @@ impl MemoryQueue {
     ///
     /// Returns `INVALID_ARGUMENT` if `job` is not an ID.
     pub fn skip(&self, job: &str, reason: &str) -> Result<Value, Error> {
-        let job = task_id(job)?;
+        let job = job_id(job)?;
         without_forks(|| lock(&self.queue).skip(&job, reason));
         Ok(Value::Done)
     }

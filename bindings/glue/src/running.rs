@@ -70,7 +70,7 @@ pub(crate) struct Recipes {
     queues: PathCache<PriorityQueue>,
     pub(crate) locking_queues: PathCache<LockingQueue>,
     /// The task queue objects, which are never evicted. Dropping a `TaskQueue` would unregister the
-    /// worker that claims tasks through it.
+    /// worker that claims jobs through it.
     task_queues: PathCache<TaskQueue>,
     /// Becomes `true` when the client closes, which aborts all pending operations.
     closing: watch::Sender<bool>,
@@ -162,7 +162,7 @@ impl Recipes {
         let ends = running
             .into_iter()
             .map(|(recipe, running)| self.end_at_shutdown(recipe, running, notice));
-        // An aborted `claim` operation may also have taken a task that only this session can return
+        // An aborted `claim` operation may also have taken a job that only this session can return
         // without using an attempt.
         let task_queues = self.task_queues.all();
         let returns = join_all(task_queues.iter().map(|queue| queue.settled()));

@@ -9,7 +9,7 @@ pub use pinfold_recipes::internal::{
     CallInput, Dialect, SubmitOnce, TaskCall, Template, Templates,
 };
 
-use crate::invocation::{Invocation, task_id};
+use crate::invocation::{Invocation, job_id};
 use crate::{Error, Op};
 
 /// The name of the operation that submits calls.
@@ -36,7 +36,7 @@ pub fn retention(dialect: &Dialect, options: &str) -> Result<String, pinfold_cli
 ///
 /// Returns `INVALID_ARGUMENT` if `parent` is not an ID.
 pub fn submit_once(parent: &str) -> Result<SubmitOnce, Error> {
-    task_id(parent).map(SubmitOnce::new)
+    job_id(parent).map(SubmitOnce::new)
 }
 
 /// Returns the receipt for each call of the operation [`SUBMIT`].

@@ -42,7 +42,7 @@ pub enum Value {
     Null,
     Record(Record),
     Records(Vec<Record>),
-    Task(String),
+    Job(String),
     Recipe(u64),
 }
 
@@ -86,8 +86,8 @@ impl Value {
         }
     }
 
-    /// Returns `true` if this value holds an item or a claimed task that an operation has taken
-    /// from a queue. Dropping the value would lose the item, or use an attempt of the task.
+    /// Returns `true` if this value holds an item or a claimed job that an operation has taken
+    /// from a queue. Dropping the value would lose the item, or use an attempt of the job.
     pub(crate) fn is_dequeued(&self) -> bool {
         matches!(self, Value::Record(record) if record.is_dequeued)
     }
@@ -97,7 +97,7 @@ impl Value {
 #[derive(Debug, Clone, PartialEq)]
 pub struct Record {
     fields: Vec<(&'static str, Field)>,
-    /// Whether this record holds an item or a claimed task that was taken from a queue.
+    /// Whether this record holds an item or a claimed job that was taken from a queue.
     is_dequeued: bool,
 }
 
@@ -187,7 +187,7 @@ pub enum Item {
 #[allow(missing_docs)] // The API table documents the fields.
 pub struct RecipeEvent {
     pub kind: RecipeEventKind,
-    pub task: String,
+    pub job: String,
     pub worker: String,
     pub payload: Bytes,
     pub attempt: u32,
@@ -204,8 +204,8 @@ impl RecipeEvent {
         RecipeEvent { kind, ..RecipeEvent::default() }
     }
 
-    pub(crate) fn task(kind: RecipeEventKind, task: impl ToString) -> RecipeEvent {
-        RecipeEvent { task: task.to_string(), ..RecipeEvent::of(kind) }
+    pub(crate) fn job(kind: RecipeEventKind, job: impl ToString) -> RecipeEvent {
+        RecipeEvent { job: job.to_string(), ..RecipeEvent::of(kind) }
     }
 }
 
@@ -213,7 +213,7 @@ impl From<RecipeEvent> for Record {
     fn from(event: RecipeEvent) -> Record {
         Record::new([
             ("kind", Field::Text(event.kind.name().to_owned())),
-            ("task", Field::Text(event.task)),
+            ("task", Field::Text(event.job)),
             ("worker", Field::Text(event.worker)),
             ("payload", Field::Bytes(event.payload)),
             ("attempt", Field::Int(event.attempt)),

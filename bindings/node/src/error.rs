@@ -24,7 +24,7 @@ pub(crate) fn write(writer: &mut Writer<'_>, error: &Error) {
     writer.list(7).int(error.code).text(error.name).text(&error.message);
     writer.optional(error.path.as_deref(), Writer::text).int(error.outcome as i32);
     writer.optional(error.op_index.as_ref(), |writer, index| writer.number(*index as u64));
-    writer.optional(error.task_cause, Writer::text);
+    writer.optional(error.job_cause, Writer::text);
 }
 
 /// Runs `action` and converts any panic into an error. This prevents the panic from unwinding into

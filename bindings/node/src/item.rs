@@ -25,7 +25,7 @@ pub(crate) fn write(writer: &mut Writer<'_>, item: &Item) {
         Item::Recipe { recipe, event } => {
             let length = 11 + usize::from(event.error.is_some());
             writer.list(length).int(4).number(*recipe).int(event.kind as i32);
-            writer.text(&event.task).text(&event.worker).bytes(&event.payload);
+            writer.text(&event.job).text(&event.worker).bytes(&event.payload);
             writer.number(event.attempt.into()).long(event.token);
             writer.text(&event.reason).text(&event.path).text(&event.item);
             if let Some(cause) = &event.error {

@@ -68,7 +68,7 @@ impl<'a> JobRun<'a> {
         writer.list(4).int(6).number(self.worker).text(&self.events[0].worker);
         writer.list(5 * self.len());
         let mut previous_name = None;
-        for RecipeEvent { task: job, token, attempt, item: name, payload, .. } in &self.events {
+        for RecipeEvent { job, token, attempt, item: name, payload, .. } in &self.events {
             writer.text(job).long(*token).number((*attempt).into());
             let is_new_name = previous_name.replace(name) != Some(name);
             writer.optional(is_new_name.then_some(name.as_str()), Writer::text);
@@ -81,7 +81,7 @@ impl<'a> JobRun<'a> {
 }
 
 fn written_size(event: &RecipeEvent) -> usize {
-    JOB_OVERHEAD_BYTES + event.task.len() + event.item.len() + event.payload.len()
+    JOB_OVERHEAD_BYTES + event.job.len() + event.item.len() + event.payload.len()
 }
 
 fn short_ascii(payload: &[u8]) -> Option<&str> {
@@ -113,7 +113,7 @@ impl DrainedJobs {
     pub(crate) fn extend(&mut self, run: impl Iterator<Item = Item>) {
         for item in run {
             if let Item::Recipe { recipe, event } = item {
-                let job = DrainedJob { worker: recipe, id: event.task, token: event.token };
+                let job = DrainedJob { worker: recipe, id: event.job, token: event.token };
                 self.waiting.push_back(job);
             }
         }

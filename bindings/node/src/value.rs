@@ -30,7 +30,7 @@ pub(crate) fn write(writer: &mut Writer<'_>, value: &Value) {
             writer
         }
         Value::Records(records) => writer.list(2).int(9).each(records, record),
-        Value::Task(task) => writer.list(2).int(10).text(task),
+        Value::Job(job) => writer.list(2).int(10).text(job),
         Value::Recipe(recipe) => writer.list(2).int(11).number(*recipe),
     };
 }

@@ -32,7 +32,7 @@ pub(crate) fn exception<'py>(py: Python<'py>, error: &Error) -> PyResult<Bound<'
     exception.setattr(intern!(py, "path"), &error.path)?;
     exception.setattr(intern!(py, "outcome"), name_of("outcome", error.outcome as i32))?;
     exception.setattr(intern!(py, "op_index"), error.op_index)?;
-    exception.setattr(intern!(py, "cause"), error.task_cause)?;
+    exception.setattr(intern!(py, "cause"), error.job_cause)?;
     if known.is_none() {
         // A newer server may know codes that the package does not.
         exception.setattr(intern!(py, "code"), error.code)?;

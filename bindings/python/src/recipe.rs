@@ -13,8 +13,8 @@ pub(crate) fn event<'py>(
     event: glue::RecipeEvent,
 ) -> PyResult<Bound<'py, PyTuple>> {
     let payload = value::bytes(py, &event.payload);
-    let glue::RecipeEvent { task, worker, attempt, token, reason, path, item, .. } = event;
-    let fields = (event.kind.name(), task, worker, payload, attempt, token, reason, path, item);
+    let glue::RecipeEvent { job, worker, attempt, token, reason, path, item, .. } = event;
+    let fields = (event.kind.name(), job, worker, payload, attempt, token, reason, path, item);
     let fields = fields.into_pyobject(py)?;
     let Some(cause) = event.error else { return Ok(fields) };
     PyTuple::new(py, Vec::from_iter(fields.iter().chain([error::exception(py, &cause)?])))

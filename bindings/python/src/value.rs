@@ -44,7 +44,7 @@ pub(crate) fn object<'py>(py: Python<'py>, value: Value) -> PyResult<Bound<'py, 
             }
             Ok(list.into_any())
         }
-        Value::Task(task) => to_python(py, task),
+        Value::Job(job) => to_python(py, job),
         Value::Recipe(recipe) => to_python(py, recipe),
     }
 }

@@ -68,7 +68,7 @@ impl NativeClient {
 
     /// Returns `true` if `task` is still assigned to `worker` under the fencing token `token`.
     pub fn holds_task(&self, worker: i64, task: String, token: i64) -> bool {
-        self.0.holds_task(worker.cast_unsigned(), &task, token)
+        self.0.holds_job(worker.cast_unsigned(), &task, token)
     }
 
     /// Blocks until inbox items are available and returns them. Returns an empty list once the

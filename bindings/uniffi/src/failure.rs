@@ -29,7 +29,7 @@ impl From<pinfold_glue::Error> for Failure {
             path: error.path,
             outcome: error.outcome as i32,
             op_index: error.op_index.and_then(|index| i32::try_from(index).ok()),
-            task_cause: error.task_cause.map(str::to_owned),
+            task_cause: error.job_cause.map(str::to_owned),
         }
     }
 }

@@ -64,7 +64,7 @@ impl From<glue::Value> for Value {
             glue::Value::Bool(value) => Value::Truth { value },
             glue::Value::Record(record) => record.into(),
             glue::Value::Records(records) => list(records.into_iter().map(Value::from)),
-            glue::Value::Task(task) => text(task),
+            glue::Value::Job(job) => text(job),
             glue::Value::Recipe(recipe) => handle(recipe),
         }
     }

@@ -9,7 +9,7 @@ impl Client {
     /// Like [`Client::drain`], but returns consecutive assignments together. The binding must call
     /// [`Client::admit_job`] just before each handler, and skip the jobs that it refuses.
     pub fn drain_unadmitted(&self, max: usize) -> Vec<Item> {
-        self.0.inbox.drain_with_tasks(max, max)
+        self.0.inbox.drain_with_jobs(max, max)
     }
 
     /// Describes the attempt of a job if its handler may be called now.
@@ -23,8 +23,8 @@ impl Client {
     /// guarantees.
     ///
     /// `token` is the fencing token from the job's assignment event.
-    pub fn holds_task(&self, worker: u64, job: &str, token: i64) -> bool {
-        self.0.owner.check().is_ok() && self.0.recipes.holds_task(worker, job, token)
+    pub fn holds_job(&self, worker: u64, job: &str, token: i64) -> bool {
+        self.0.owner.check().is_ok() && self.0.recipes.holds_job(worker, job, token)
     }
 
     /// Returns the details of an assigned job, or `None` if `worker` no longer holds it.
@@ -49,7 +49,7 @@ impl Client {
 
     /// Sets whether a master's `TaskAssigned` and `TaskCompleted` events are discarded. This saves
     /// two items per job if the application does not listen to them.
-    pub fn mute_task_events(&self, master: u64, is_muted: bool) {
+    pub fn mute_job_events(&self, master: u64, is_muted: bool) {
         if self.0.owner.is_here() {
             self.0.recipes.mute_job_events(master, is_muted);
         }

@@ -48,17 +48,17 @@ fn batch_wakes_once_and_drained_items_do_not_wake() {
 }
 
 #[test]
-fn task_assignment_is_drained_alone() {
+fn job_assignment_is_drained_alone() {
     let inbox = Inbox::default();
     let event = crate::RecipeEvent::of(RecipeEventKind::Assigned);
-    let task = Item::Recipe { recipe: 1, event };
-    let items = [reply(1), task.clone(), task.clone(), reply(2)];
+    let job = Item::Recipe { recipe: 1, event };
+    let items = [reply(1), job.clone(), job.clone(), reply(2)];
     for item in items {
         inbox.push(item);
     }
     assert_eq!(inbox.drain(usize::MAX), [reply(1)]);
     for _ in 0..2 {
-        assert_eq!(inbox.drain(usize::MAX), std::slice::from_ref(&task));
+        assert_eq!(inbox.drain(usize::MAX), std::slice::from_ref(&job));
     }
     assert_eq!(inbox.responses(), 1);
     assert_eq!(inbox.drain(usize::MAX), [reply(2)]);
@@ -67,13 +67,13 @@ fn task_assignment_is_drained_alone() {
 #[test]
 fn consecutive_assignments_can_be_drained_together() {
     let inbox = Inbox::default();
-    let task = Item::Recipe { recipe: 1, event: crate::RecipeEvent::of(RecipeEventKind::Assigned) };
-    for item in [task.clone(), task.clone(), reply(1), task.clone()] {
+    let job = Item::Recipe { recipe: 1, event: crate::RecipeEvent::of(RecipeEventKind::Assigned) };
+    for item in [job.clone(), job.clone(), reply(1), job.clone()] {
         inbox.push(item);
     }
-    assert_eq!(inbox.drain_with_tasks(9, 9), [task.clone(), task]);
+    assert_eq!(inbox.drain_with_jobs(9, 9), [job.clone(), job]);
     assert_eq!(inbox.responses(), 0);
-    assert_eq!(inbox.drain_with_tasks(9, 9), [reply(1)]);
+    assert_eq!(inbox.drain_with_jobs(9, 9), [reply(1)]);
 }
 
 fn event(recipe: u64, kind: RecipeEventKind) -> Item {

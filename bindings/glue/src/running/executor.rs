@@ -194,7 +194,7 @@ impl Recipes {
         self.inbox.complete(ticket, result);
     }
 
-    /// Returns undelivered items and claimed tasks to their queues. An item is undelivered if an
+    /// Returns undelivered items and claimed jobs to their queues. An item is undelivered if an
     /// operation has taken it but the binding has not received it. Items that are taken after this
     /// call are returned too.
     ///

@@ -16,7 +16,7 @@ use pinfold_recipes::{Assignment, AttemptDetails, Cause, Worker, WorkerEvent};
 use super::Recipes;
 use super::recipe::Recipe;
 use crate::inbox::Inbox;
-use crate::invocation::task_id;
+use crate::invocation::job_id;
 use crate::{RecipeEvent, RecipeEventKind as Kind};
 
 /// The handle that keeps a worker running.
@@ -133,12 +133,12 @@ impl HostedWorker {
         match event {
             WorkerEvent::Assigned(Assignment { task: job, payload, attempt, token, name }) => {
                 let worker = self.host.worker_id().to_owned();
-                let event = RecipeEvent::task(Kind::Assigned, job);
+                let event = RecipeEvent::job(Kind::Assigned, job);
                 RecipeEvent { worker, payload, attempt, token, item: name, ..event }
             }
             WorkerEvent::Revoked { task: job, token, cause, reason } => {
                 let reason = revocation_reason(cause, &reason);
-                RecipeEvent { token, reason, ..RecipeEvent::task(Kind::Revoked, job) }
+                RecipeEvent { token, reason, ..RecipeEvent::job(Kind::Revoked, job) }
             }
             WorkerEvent::SessionLost => RecipeEvent::of(Kind::SessionLost),
             WorkerEvent::SessionRenewed => RecipeEvent::of(Kind::SessionRenewed),
@@ -158,37 +158,37 @@ impl Recipes {
 
     /// Returns `true` if the worker still holds the assignment of `job` with the given fencing
     /// token.
-    pub(crate) fn holds_task(&self, worker: u64, job: &str, token: i64) -> bool {
-        let Ok(job) = task_id(job) else { return false };
+    pub(crate) fn holds_job(&self, worker: u64, job: &str, token: i64) -> bool {
+        let Ok(job) = job_id(job) else { return false };
         self.inspect_worker(worker, |hosted| hosted.host.holds(&(job, token))).unwrap_or(false)
     }
 
     /// Returns the details of an assignment, or `None` if the worker no longer holds it.
     pub(crate) fn job_details(&self, worker: u64, job: &str, token: i64) -> Option<AttemptDetails> {
-        let job = task_id(job).ok()?;
+        let job = job_id(job).ok()?;
         self.inspect_worker(worker, |hosted| hosted.host.details(&(job, token)))?
     }
 
     /// Describes the attempt of an `Assigned` event, if the host may run it now.
     pub(crate) fn admit_job(&self, worker: u64, job: &str, token: i64) -> Option<Start> {
-        let job = task_id(job).ok()?;
+        let job = job_id(job).ok()?;
         self.inspect_worker(worker, |hosted| hosted.host.admit(&job, token))?
     }
 
     /// Starts to commit the result of a job, unless the worker has lost the job or has stopped.
     pub(crate) fn complete_job(&self, worker: u64, job: &str, token: i64, result: Bytes) {
-        let Ok(job) = task_id(job) else { return };
+        let Ok(job) = job_id(job) else { return };
         self.inspect_worker(worker, |hosted| hosted.host.report_detached(&(job, token), result));
     }
 
     /// Frees the slot of a revoked job for which the host reports no outcome.
     pub(crate) fn free_slot(&self, worker: u64, job: &str, token: i64) {
-        let Ok(job) = task_id(job) else { return };
+        let Ok(job) = job_id(job) else { return };
         self.inspect_worker(worker, |hosted| hosted.host.free_slot(&(job, token)));
     }
 }
 
-/// Formats the reason why a task was revoked.
+/// Formats the reason why a job was revoked.
 pub(crate) fn revocation_reason(cause: Cause, reason: &str) -> String {
     let cause = cause.as_str();
     match reason {
@@ -203,6 +203,6 @@ fn failure_event(failed: FailedAttempt) -> RecipeEvent {
         attempt,
         reason,
         payload: trace.into(),
-        ..RecipeEvent::task(Kind::TaskFailed, job)
+        ..RecipeEvent::job(Kind::TaskFailed, job)
     }
 }

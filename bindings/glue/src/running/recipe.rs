@@ -54,7 +54,7 @@ pub(crate) trait Recipe: Send + Sync + Sized + 'static {
     fn end(self) -> impl Future<Output = Result<(), core::Error>> + Send;
 
     /// Stops the recipe because its client is closing. Unlike [`Recipe::end`], this uses an attempt
-    /// of each running task, because one of them may have closed the client or killed its thread.
+    /// of each running job, because one of them may have closed the client or killed its thread.
     fn abandon(self) -> impl Future<Output = Result<(), core::Error>> + Send {
         self.end()
     }

@@ -23,7 +23,7 @@ pub(crate) struct Services(Mutex<BTreeMap<u64, Service>>);
 struct Service {
     kind: TypeId,
     has_ended: watch::Sender<bool>,
-    /// The return of a worker's tasks, once it has begun.
+    /// The return of a worker's jobs, once it has begun.
     returning: Option<Shared<BoxFuture<'static, ()>>>,
 }
 

@@ -43,7 +43,7 @@ fn pipelined_tasks_are_numbered_in_call_order() {
         for item in client.drain(usize::MAX) {
             if let Item::Reply { ticket, result } = item {
                 match result.unwrap() {
-                    Value::Task(task) => tasks.push((ticket, task)),
+                    Value::Job(task) => tasks.push((ticket, task)),
                     other => panic!("{other:?}"),
                 }
             }

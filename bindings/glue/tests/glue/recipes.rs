@@ -372,7 +372,7 @@ fn rejected_result_fails_the_attempt() {
         Request::SetAcl { path: "/app/results".to_owned(), acl: read_only, version: -1 }.into();
     client.call(forbid, TIMEOUT).unwrap();
     let submit = vec!["/app".into(), Bytes::new().into(), 2_i64.into(), 0_i64.into()];
-    let Value::Task(task) = call(&client, "task_queue_submit", submit).unwrap() else { panic!() };
+    let Value::Job(task) = call(&client, "task_queue_submit", submit).unwrap() else { panic!() };
     for (attempt, size, name) in [(1, 1, "NO_AUTH"), (2, 1_000_001, "INVALID_ARGUMENT")] {
         let assignment = event(&client, worker);
         assert_eq!((assignment.kind, assignment.attempt), (RecipeEventKind::Assigned, attempt));
@@ -396,7 +396,7 @@ fn stalled_host_never_gets_a_revocation_without_its_assignment() {
     let submit = || {
         let arguments = vec!["/app".into(), Bytes::new().into()];
         match call(&other, "task_queue_submit", arguments).unwrap() {
-            Value::Task(task) => task,
+            Value::Job(task) => task,
             other => panic!("{other:?}"),
         }
     };
@@ -405,7 +405,7 @@ fn stalled_host_never_gets_a_revocation_without_its_assignment() {
         let worker = call(&client, "worker_start", start).unwrap().handle().unwrap();
         let hung = submit();
         let assigned = event(&client, worker);
-        assert_eq!(assigned.task, hung);
+        assert_eq!(assigned.job, hung);
         let mut tasks = [submit(), hung.clone()];
         // The second assignment stays in the inbox.
         assert!(client.wait(TIMEOUT));
@@ -419,7 +419,7 @@ fn stalled_host_never_gets_a_revocation_without_its_assignment() {
         }
         // The worker's session receives the events of both cancellations before this reply.
         call(&client, "task_queue_counts", vec!["/app".into()]).unwrap();
-        while client.holds_task(worker, &hung, assigned.token) {
+        while client.holds_job(worker, &hung, assigned.token) {
             std::thread::yield_now();
         }
         call(&client, "worker_stop", vec![worker.into()]).unwrap();
@@ -427,9 +427,9 @@ fn stalled_host_never_gets_a_revocation_without_its_assignment() {
         loop {
             let received = event(&client, worker);
             match received.kind {
-                RecipeEventKind::Assigned => delivered.push(received.task),
+                RecipeEventKind::Assigned => delivered.push(received.job),
                 RecipeEventKind::Revoked => {
-                    assert!(delivered.contains(&received.task), "{received:?}");
+                    assert!(delivered.contains(&received.job), "{received:?}");
                 }
                 _ => break,
             }
@@ -450,7 +450,7 @@ fn ending_of_a_handler_decides_the_settlement() {
     let hour = || Argument::from(3_600_000_i64);
     let submit =
         vec!["/app".into(), Bytes::new().into(), 9_u32.into(), hour(), Argument::Absent, hour()];
-    let Value::Task(task) = call(&client, "task_queue_submit", submit).unwrap() else { panic!() };
+    let Value::Job(task) = call(&client, "task_queue_submit", submit).unwrap() else { panic!() };
 
     let endings = [(1, "give_back", true), (1, "failed", true), (2, "failed", false)];
     for (attempt, ending, is_retryable) in endings {

@@ -137,11 +137,11 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     }),
 ];
 
-/// How long a claim waits for its caller before we start to watch for the loss of the task. The
+/// How long a claim waits for its caller before we start to watch for the loss of the job. The
 /// watch costs a request, and a responsive caller never takes this long.
 const LOSS_WATCH_DELAY: Duration = Duration::from_millis(100);
 
-/// A claim that the caller has not received. Dropping it does not use an attempt of the task.
+/// A claim that the caller has not received. Dropping it does not use an attempt of the job.
 struct UnreceivedClaim {
     claim: Option<Claim>,
 }
@@ -165,7 +165,7 @@ impl Recipe for Claim {
     async fn next(&self) -> Option<RecipeEvent> {
         let (cause, reason) = self.lost().await;
         let reason = revocation_reason(cause, &reason);
-        Some(RecipeEvent { reason, ..RecipeEvent::task(RecipeEventKind::Revoked, &self.job) })
+        Some(RecipeEvent { reason, ..RecipeEvent::job(RecipeEventKind::Revoked, &self.job) })
     }
 
     async fn end(self) -> Result<(), core::Error> {
@@ -178,9 +178,9 @@ impl Recipe for Claim {
 }
 
 impl Recipes {
-    /// Claims a task, and returns it once the caller of the operation `ticket` can receive it.
+    /// Claims a job, and returns it once the caller of the operation `ticket` can receive it.
     ///
-    /// The host may have hung since it made the call. If so, the task returns to the queue, and we
+    /// The host may have hung since it made the call. If so, the job returns to the queue, and we
     /// claim another one when the host responds.
     async fn claim_for_caller(
         &self,
@@ -198,7 +198,7 @@ impl Recipes {
                 sleep(LOSS_WATCH_DELAY).await;
                 claim.lost().await
             };
-            // A host that is merely slow might never receive a task within the shorter timeout.
+            // A host that is merely slow might never receive a job within the shorter timeout.
             let patience = if is_slow { OFFER_TIMEOUT } else { claim.delivery_timeout() };
             let is_received = tokio::select! {
                 biased;
@@ -250,7 +250,7 @@ impl Recipes {
 }
 
 /// Reads the failure description and the stack trace from the call's arguments. This is used by the
-/// operations that report a task as failed.
+/// operations that report a job as failed.
 pub(crate) fn failure(call: &mut Invocation) -> Result<(Failure, String), Error> {
     let reason = call.text("reason")?;
     let retryable = call.boolean("retryable")?;

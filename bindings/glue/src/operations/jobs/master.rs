@@ -9,7 +9,7 @@ use pinfold_recipes::{
 use serde_json::json;
 
 use crate::api::{Default, Kind, Operation, arg, opt};
-use crate::invocation::{retention_period, task_id};
+use crate::invocation::retention_period;
 use crate::operations::{Entry, HANDLE, JOB_ID, ROOT};
 use crate::running::{Ordering, Recipe, Recipes};
 use crate::{RecipeEvent, RecipeEventKind, Value};
@@ -103,7 +103,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     }
     .runs(Ordering::Plain, &async |recipes, mut call| {
         let recipe = call.handle()?;
-        let job = task_id(&call.text("task")?)?;
+        let job = call.job_id()?;
         let worker = Some(call.text("worker")?).filter(|worker| !worker.is_empty());
         recipes.find::<Master>(recipe)?.borrow(recipe).await?.assign(job, worker);
         Ok(Value::Done)
@@ -136,7 +136,7 @@ impl Recipe for Master {
 }
 
 impl Recipes {
-    /// Sets whether a master omits the events that it reports for every task.
+    /// Sets whether a master omits the events that it reports for every job.
     pub(crate) fn mute_job_events(&self, master: u64, is_muted: bool) {
         if let Ok(master) = self.find::<Master>(master) {
             master.try_inspect(|master| master.mute_job_events(is_muted));
@@ -156,37 +156,37 @@ fn event(event: MasterEvent) -> RecipeEvent {
         MasterEvent::WorkerJoined { worker: id } => worker(RecipeEventKind::WorkerJoined, id),
         MasterEvent::WorkerLeft { worker: id } => worker(RecipeEventKind::WorkerLeft, id),
         MasterEvent::Asked(request) => worker_wanted(request),
-        MasterEvent::Assigned { task, worker } => {
-            RecipeEvent { worker, ..RecipeEvent::task(RecipeEventKind::TaskAssigned, task) }
+        MasterEvent::Assigned { task: job, worker } => {
+            RecipeEvent { worker, ..RecipeEvent::job(RecipeEventKind::TaskAssigned, job) }
         }
-        MasterEvent::Reassigned { task, from } => {
-            RecipeEvent { worker: from, ..RecipeEvent::task(RecipeEventKind::TaskReassigned, task) }
+        MasterEvent::Reassigned { task: job, from } => {
+            RecipeEvent { worker: from, ..RecipeEvent::job(RecipeEventKind::TaskReassigned, job) }
         }
-        MasterEvent::Completed { task, worker } => {
-            RecipeEvent { worker, ..RecipeEvent::task(RecipeEventKind::TaskCompleted, task) }
+        MasterEvent::Completed { task: job, worker } => {
+            RecipeEvent { worker, ..RecipeEvent::job(RecipeEventKind::TaskCompleted, job) }
         }
-        MasterEvent::Dead { task, reason } => {
-            RecipeEvent { reason, ..RecipeEvent::task(RecipeEventKind::TaskDead, task) }
+        MasterEvent::Dead { task: job, reason } => {
+            RecipeEvent { reason, ..RecipeEvent::job(RecipeEventKind::TaskDead, job) }
         }
     }
 }
 
 /// Builds the event that asks a custom strategy to choose a worker.
 ///
-/// The strategy needs the task and the list of available workers, but an event cannot contain a
+/// The strategy needs the job and the list of available workers, but an event cannot contain a
 /// list. We therefore encode both as JSON in the event's payload. The JSON field names come from
 /// the API table.
 fn worker_wanted(request: Question) -> RecipeEvent {
-    let Question { job: task, priority, attempt, needs, size, workers } = request;
+    let Question { job, priority, attempt, needs, size, workers } = request;
     let worker = |free_worker: &FreeWorker| {
         let FreeWorker { worker, load, capacity, abilities } = free_worker;
         json!({"worker": worker, "load": load, "capacity": capacity, "abilities": abilities})
     };
     let workers: Vec<_> = workers.iter().map(worker).collect();
     let payload = json!({
-        "task": task.as_str(), "priority": priority, "attempt": attempt, "needs": needs,
+        "task": job.as_str(), "priority": priority, "attempt": attempt, "needs": needs,
         "size": size, "workers": workers,
     });
     let payload = payload.to_string().into();
-    RecipeEvent { attempt, payload, ..RecipeEvent::task(RecipeEventKind::WorkerWanted, task) }
+    RecipeEvent { attempt, payload, ..RecipeEvent::job(RecipeEventKind::WorkerWanted, job) }
 }

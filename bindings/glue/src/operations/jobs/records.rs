@@ -11,28 +11,28 @@ use crate::value::{Field, Record};
 use crate::{Error, Value};
 
 pub(super) fn result(root: &str, done: JobResult, cause: Option<Cause>) -> Result<Value, Error> {
-    let task = done.job.to_string();
+    let job = done.job.to_string();
     match done.result {
         Ok(result) => Ok(Value::Record(Record::new([
-            ("task", Field::Text(task)),
+            ("task", Field::Text(job)),
             ("attempt", Field::Int(done.attempt)),
             ("worker", Field::Text(done.worker)),
             ("result", Field::Bytes(result)),
         ]))),
         Err(reason) => {
-            let path = Some(format!("{}/dead/{task}", root.trim_end_matches('/')));
-            let error = Error::new(code::TASK_FAILED, format!("task {task}: {reason}"));
-            Err(Error { path, task_cause: cause.map(Cause::as_str), ..error })
+            let path = Some(format!("{}/dead/{job}", root.trim_end_matches('/')));
+            let error = Error::new(code::TASK_FAILED, format!("task {job}: {reason}"));
+            Err(Error { path, job_cause: cause.map(Cause::as_str), ..error })
         }
     }
 }
 
 pub(super) fn status(status: JobStatus) -> Record {
-    let JobStatus { job: task, state, attempt, worker, setback, waits_for } = status;
+    let JobStatus { job, state, attempt, worker, setback, waits_for } = status;
     let (cause, reason) =
         setback.map(|(cause, reason)| (cause.as_str(), reason)).unwrap_or_default();
     Record::new([
-        ("task", Field::Text(task.to_string())),
+        ("task", Field::Text(job.to_string())),
         ("state", Field::Text(state.as_str().to_owned())),
         ("attempt", Field::Int(attempt)),
         ("worker", Field::Text(worker)),
@@ -92,8 +92,8 @@ pub(super) fn counts(counts: QueueCounts) -> Record {
     ])
 }
 
-pub(super) fn task_ids(tasks: &[JobId]) -> Value {
-    Value::Paths(tasks.iter().map(ToString::to_string).collect())
+pub(super) fn job_ids(jobs: &[JobId]) -> Value {
+    Value::Paths(jobs.iter().map(ToString::to_string).collect())
 }
 
 /// Returns a record with a description in JSON.

@@ -45,7 +45,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         let answer = call.text("answer")?;
         let relay = recipes.find::<HostedRelay>(handle)?;
         let query = relay.wait(handle, async |relay| relay.exchange(answer).await).await;
-        Ok(query.ok().flatten().map_or(Value::Null, Value::Task))
+        Ok(query.ok().flatten().map_or(Value::Null, Value::Job))
     }),
     Operation {
         name: "task_queue_relay_stop",

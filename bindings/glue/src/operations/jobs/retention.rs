@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use pinfold_recipes::{Cause, DeadLetter};
 
-use super::records::task_ids;
+use super::records::job_ids;
 use crate::api::{Arg, Default, Kind, Operation, arg, opt};
-use crate::invocation::{Invocation, task_id};
+use crate::invocation::{Invocation, job_id};
 use crate::operations::{Entry, JOB_ID, ROOT};
 use crate::running::Ordering;
 use crate::value::{Field, Record};
@@ -42,7 +42,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         let queue = recipes.task_queue(&mut call)?;
         let after = match call.text("after")?.as_str() {
             "" => None,
-            job => Some(task_id(job)?),
+            job => Some(job_id(job)?),
         };
         let limit = usize::try_from(call.u32("limit")?).unwrap_or(usize::MAX);
         let letters = queue.dead_letters(after.as_ref(), limit).await?;
@@ -58,7 +58,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     }
     .runs(Ordering::Plain, &async |recipes, mut call| {
         let jobs: Result<Vec<_>, _> =
-            call.strings("tasks")?.iter().map(|job| task_id(job)).collect();
+            call.strings("tasks")?.iter().map(|job| job_id(job)).collect();
         let letters = recipes.task_queue(&mut call)?.dead_letters_of(&jobs?).await?;
         Ok(Value::Records(letters.into_iter().map(dead_letter).collect()))
     })
@@ -72,8 +72,8 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         errors: &["NO_NODE"],
     }
     .runs(Ordering::Plain, &async |recipes, mut call| {
-        let job = task_id(&call.text("task")?)?;
-        Ok(Value::Task(recipes.task_queue(&mut call)?.replay(&job).await?.to_string()))
+        let job = call.job_id()?;
+        Ok(Value::Job(recipes.task_queue(&mut call)?.replay(&job).await?.to_string()))
     }),
     Operation {
         name: "task_queue_replay_dead",
@@ -96,7 +96,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     .runs(Ordering::Plain, &async |recipes, mut call| {
         let names = call.strings("causes")?;
         let causes: Result<Vec<Cause>, _> = names.iter().map(|name| name.parse()).collect();
-        Ok(task_ids(&recipes.task_queue(&mut call)?.replay_dead(&causes?).await?))
+        Ok(job_ids(&recipes.task_queue(&mut call)?.replay_dead(&causes?).await?))
     }),
     Operation {
         name: "task_queue_forget",
@@ -107,7 +107,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         errors: &[],
     }
     .runs(Ordering::Plain, &async |recipes, mut call| {
-        let job = task_id(&call.text("task")?)?;
+        let job = call.job_id()?;
         Ok(Value::Bool(recipes.task_queue(&mut call)?.forget(&job).await?))
     }),
     Operation {

@@ -168,7 +168,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     }
     .runs(Ordering::Plain, &async |recipes, mut call| {
         let job = recipes.schedules(&mut call)?.run(&call.text("schedule")?).await?;
-        Ok(Value::Task(job.to_string()))
+        Ok(Value::Job(job.to_string()))
     }),
 ];
 

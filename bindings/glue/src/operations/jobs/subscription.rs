@@ -103,18 +103,18 @@ impl Recipe for Subscription {
 }
 
 fn result_event(done: JobResult) -> RecipeEvent {
-    let JobResult { job: task, attempt, worker, result } = done;
+    let JobResult { job, attempt, worker, result } = done;
     let (kind, payload, reason) = match result {
         Ok(payload) => (RecipeEventKind::TaskCompleted, payload, String::new()),
         Err(reason) => (RecipeEventKind::TaskDead, Bytes::new(), reason),
     };
-    RecipeEvent { attempt, worker, payload, reason, ..RecipeEvent::task(kind, task) }
+    RecipeEvent { attempt, worker, payload, reason, ..RecipeEvent::job(kind, job) }
 }
 
 pub(super) fn progress_event(progress: JobProgress) -> RecipeEvent {
-    let JobProgress { job: task, attempt, worker, data, .. } = progress;
+    let JobProgress { job, attempt, worker, data, .. } = progress;
     let kind = RecipeEventKind::TaskProgress;
-    RecipeEvent { attempt, worker, payload: data, ..RecipeEvent::task(kind, task) }
+    RecipeEvent { attempt, worker, payload: data, ..RecipeEvent::job(kind, job) }
 }
 
 /// Returns the event from which a binding raises the error that ended the subscription.

@@ -94,7 +94,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     }
     .runs_on_store(Ordering::Plain, &async |mut store, mut call| {
         let job = store.find_job(&call.strings("names")?, &call.text("key")?).await?;
-        Ok(job.map_or(Value::Null, |job| Value::Task(job.to_string())))
+        Ok(job.map_or(Value::Null, |job| Value::Job(job.to_string())))
     }),
     Operation {
         name: "task_purge",

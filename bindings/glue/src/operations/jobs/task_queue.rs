@@ -1,11 +1,10 @@
 //! Operations for submitting jobs and for inspecting and managing a task queue.
 
 use super::options::{batch, task_options};
-use super::records::{counts, metrics, result, status, task_ids};
+use super::records::{counts, job_ids, metrics, result, status};
 use super::subscription::{Source, Subscription, progress_event};
 use crate::Value;
 use crate::api::{Arg, Default, Kind, Operation, SUBMIT_OPTIONS, arg, opt, with_submit_options};
-use crate::invocation::task_id;
 use crate::operations::{Entry, HANDLE, JOB_ID, ROOT};
 use crate::running::Ordering;
 
@@ -29,7 +28,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     .runs(Ordering::Plain, &async |recipes, mut call| {
         let queue = recipes.task_queue(&mut call)?;
         let job = queue.submit_with(call.bytes("payload")?, task_options(&mut call)?).await?;
-        Ok(Value::Task(job.to_string()))
+        Ok(Value::Job(job.to_string()))
     }),
     Operation {
         name: "task_queue_submit_many",
@@ -42,7 +41,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     .runs(Ordering::Plain, &async |recipes, mut call| {
         let queue = recipes.task_queue(&mut call)?;
         let batch = batch(call.payloads("payloads")?, None, &mut call)?;
-        Ok(task_ids(&queue.submit_batch_with(batch).await?))
+        Ok(job_ids(&queue.submit_batch_with(batch).await?))
     }),
     Operation {
         name: "task_queue_submit_many_keyed",
@@ -65,7 +64,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     .runs(Ordering::Plain, &async |recipes, mut call| {
         let queue = recipes.task_queue(&mut call)?;
         let batch = batch(call.payloads("payloads")?, Some(call.strings("keys")?), &mut call)?;
-        Ok(task_ids(&queue.submit_batch_with(batch).await?))
+        Ok(job_ids(&queue.submit_batch_with(batch).await?))
     })
     .option_of("TaskQueue.submit_many"),
     Operation {
@@ -78,7 +77,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         errors: &["TASK_FAILED", "NO_NODE"],
     }
     .runs(Ordering::Plain, &async |recipes, mut call| {
-        let job = task_id(&call.text("task")?)?;
+        let job = call.job_id()?;
         let root = call.text("root")?;
         let (done, cause) = recipes.task_queue_at(root.clone()).result_with_cause(&job).await?;
         result(&root, done, cause)
@@ -157,7 +156,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         errors: &["INVALID_ARGUMENT"],
     }
     .runs(Ordering::Plain, &async |recipes, mut call| {
-        let job = task_id(&call.text("task")?)?;
+        let job = call.job_id()?;
         let found = recipes.task_queue(&mut call)?.status(&job).await?;
         Ok(found.map_or(Value::Null, |found| Value::Record(status(found))))
     }),
@@ -175,7 +174,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         errors: &["INVALID_ARGUMENT"],
     }
     .runs(Ordering::Plain, &async |recipes, mut call| {
-        let job = task_id(&call.text("task")?)?;
+        let job = call.job_id()?;
         Ok(Value::Bool(recipes.task_queue(&mut call)?.cancel(&job, &call.text("reason")?).await?))
     }),
     Operation {
@@ -189,7 +188,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         errors: &[],
     }
     .runs(Ordering::Plain, &async |recipes, mut call| {
-        let job = task_id(&call.text("task")?)?;
+        let job = call.job_id()?;
         let progress = recipes.task_queue(&mut call)?.progress(&job);
         Ok(recipes.subscribe(call.ticket, Source::Progress(progress)))
     })
@@ -203,7 +202,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         errors: &["INVALID_ARGUMENT"],
     }
     .runs(Ordering::Plain, &async |recipes, mut call| {
-        let job = task_id(&call.text("task")?)?;
+        let job = call.job_id()?;
         let found = recipes.task_queue(&mut call)?.last_progress(&job).await?;
         Ok(found.map_or(Value::Null, |found| Value::Record(progress_event(found).into())))
     })

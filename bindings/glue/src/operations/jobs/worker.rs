@@ -10,7 +10,7 @@ use pinfold_recipes::{Failure, JobId, Worker, WorkerOptions};
 
 use super::claim::{PROGRESS, REASON, RESULT, RETRYABLE, TOKEN, TRACE, failure};
 use crate::api::{Default, Kind, Operation, arg, opt};
-use crate::invocation::{Invocation, task_id};
+use crate::invocation::Invocation;
 use crate::operations::{Entry, HANDLE, JOB_ID, ROOT};
 use crate::running::{HostedWorker, Ordering, Recipes, WorkerKind};
 use crate::{Error, Value};
@@ -137,7 +137,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         Ok(Value::Done)
     })
     .in_memory(|queue, _, mut call| {
-        queue.report(&task_id(&call.text("task")?)?, call.number("token")?, call.bytes("data")?);
+        queue.report(&call.job_id()?, call.number("token")?, call.bytes("data")?);
         Ok(Value::Done)
     })
     .without_method(),
@@ -285,7 +285,7 @@ fn finish_in_memory(
     mut call: Invocation,
     outcome: HandlerOutcome,
 ) -> Result<Value, Error> {
-    queue.finish(agenda, &task_id(&call.text("task")?)?, call.number("token")?, outcome);
+    queue.finish(agenda, &call.job_id()?, call.number("token")?, outcome);
     Ok(Value::Done)
 }
 
@@ -302,7 +302,7 @@ struct AssignmentRef {
 impl AssignmentRef {
     fn of(call: &mut Invocation) -> Result<AssignmentRef, Error> {
         let token = Some(call.number("token")?).filter(|token| *token != 0);
-        Ok(AssignmentRef { job: task_id(&call.text("task")?)?, token })
+        Ok(AssignmentRef { job: call.job_id()?, token })
     }
 }
 

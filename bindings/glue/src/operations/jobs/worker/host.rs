@@ -7,7 +7,7 @@ use pinfold_recipes::{ScheduleDefinition, from_json};
 
 use super::{failed, finish_in_memory};
 use crate::api::{Arg, Kind, Operation, arg};
-use crate::invocation::{Invocation, retention_period, task_id};
+use crate::invocation::{Invocation, retention_period};
 use crate::operations::jobs::claim::TOKEN;
 use crate::operations::{Entry, HANDLE, JOB_ID, ROOT};
 use crate::running::{HostedWorker, Ordering, WorkerKind};
@@ -113,7 +113,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     }
     .runs(Ordering::Plain, &async |recipes, mut call| {
         let recipe = call.handle()?;
-        let job = task_id(&call.text("task")?)?;
+        let job = call.job_id()?;
         let token = call.number("token")?;
         let is_running = call.boolean("is_running")?;
         let report = async |HostedWorker { host, .. }: &HostedWorker| {
