@@ -22,7 +22,10 @@ pub use records::OWNERSHIP;
 pub(crate) use records::RECORDS;
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
+#[cfg(feature = "embedded")]
+pub(crate) use server::Control;
 pub(crate) use server::SERVER_OPERATIONS;
+pub use server::ServerOperation;
 pub(crate) use session::{PATH, SESSION_OPERATIONS};
 pub(crate) use submit_options::{OPTION_SETS, SUBMIT_OPTIONS, with_submit_options};
 use text::Wording;

@@ -1,4 +1,4 @@
-//! One call of a recipe operation, from which its function takes the validated arguments.
+//! One call of an operation, from which its function takes the validated arguments.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -7,7 +7,9 @@
 
 use serde::Serialize;
 
-use crate::api::{self, Arg, Enum, ErrorCode, Operation, OptionSet, RecordType, Variant};
+use crate::api::{
+    self, Arg, Enum, ErrorCode, Operation, OptionSet, RecordType, ServerOperation, Variant,
+};
 use crate::operations;
 pub use crate::operations::{Entry, Methods, Recipe};
 
@@ -21,7 +23,7 @@ pub struct Api {
     /// The options of the embedded server, with their defaults.
     pub server_options: &'static [Arg],
     /// The fault injection operations of the embedded server. See `Server::call`.
-    pub server_operations: &'static [Operation],
+    pub server_operations: &'static [ServerOperation],
     /// Groups of options that several operations take as their last arguments.
     pub option_sets: &'static [OptionSet],
     /// The operations of a session, in documentation order.
@@ -85,7 +87,8 @@ mod tests {
 
     fn all_operations() -> impl Iterator<Item = &'static Operation> {
         let recipes = operations::entries().map(|entry| &**entry);
-        API.operations.iter().chain(API.server_operations).chain(recipes)
+        let server = API.server_operations.iter().map(|operation| &**operation);
+        API.operations.iter().chain(server).chain(recipes)
     }
 
     #[test]

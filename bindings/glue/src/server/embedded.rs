@@ -8,11 +8,11 @@ use pinfold_server::embedded::{self, Link};
 use pinfold_system::internal::{ignore_poison, lock};
 
 use super::ServerOptions;
-use crate::argument::validate_arguments;
+use crate::api::{Control, SERVER_OPERATIONS};
 use crate::error::code;
 use crate::fork::Owner;
+use crate::invocation::Invocation;
 use crate::runtime::{on_live_thread, signal_pipe};
-use crate::table::API;
 use crate::{Argument, Error, log};
 
 /// A running embedded server. The server stops when this value is dropped.
@@ -69,31 +69,31 @@ impl Server {
     /// `SERVER` if the server is stopped or the operation fails, and `FORKED` in a forked child.
     pub fn call(&self, name: &str, arguments: Vec<Argument>) -> Result<(), Error> {
         self.owner.check()?;
-        let operation = API.server_operations.iter().find(|operation| operation.name == name);
+        let operation = SERVER_OPERATIONS.iter().find(|operation| operation.name == name);
         let operation = operation
             .ok_or_else(|| Error::invalid_argument(format!("unknown server operation {name:?}")))?;
-        let arguments = validate_arguments(operation, arguments)?;
-        let numbers: Vec<i64> = arguments.iter().filter_map(Argument::number).collect();
+        let mut call = Invocation::new(operation, arguments)?;
         let mut running = lock(&self.running);
         let Some(server) = running.as_mut() else {
             return Err(Error::new(code::SERVER, "the server has been stopped; start a new one"));
         };
-        let client = |session: i64| (session != 0).then_some(session);
-        match (name, &numbers[..]) {
-            ("expire_session", [session]) => {
-                server.expire_session(*session).map_err(server_error)?;
+        let client = |call: &mut Invocation| {
+            call.number("session_id").map(|session| (session != 0).then_some(session))
+        };
+        match operation.control {
+            Control::ExpireSession => {
+                server.expire_session(call.number("session_id")?).map_err(server_error)?;
             }
-            ("cut_link", [session]) => server.set_link(client(*session), Link::Cut),
-            ("pause_link", [session]) => server.set_link(client(*session), Link::Paused),
-            ("delay_link", [delay_ms, session]) => {
-                let delay = Duration::from_millis(delay_ms.unsigned_abs());
-                server.set_link(client(*session), Link::Delayed(delay));
+            Control::CutLink => server.set_link(client(&mut call)?, Link::Cut),
+            Control::PauseLink => server.set_link(client(&mut call)?, Link::Paused),
+            Control::DelayLink => {
+                let delay = Duration::from_millis(call.milliseconds("delay_ms")?);
+                server.set_link(client(&mut call)?, Link::Delayed(delay));
             }
-            ("restore_link", [session]) => server.set_link(client(*session), Link::Open),
-            ("step_clock", [by_ms]) => server.step_clock(*by_ms),
-            ("crash", []) => server.crash(),
-            ("restart", []) => on_live_thread(|| server.restart().map_err(server_error))?,
-            _ => return Err(Error::panic(format!("server operation {name} is not implemented"))),
+            Control::RestoreLink => server.set_link(client(&mut call)?, Link::Open),
+            Control::StepClock => server.step_clock(call.number("by_ms")?),
+            Control::Crash => server.crash(),
+            Control::Restart => on_live_thread(|| server.restart().map_err(server_error))?,
         }
         Ok(())
     }
