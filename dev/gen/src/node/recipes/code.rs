@@ -6,15 +6,20 @@ use super::model::{Call, Class, Decoder, Form, Method, Source};
 use super::{text, types};
 use crate::node::syntax::{WIDTH, camel, comment, list, pascal};
 
-/// Returns the declaration of `method`, with its comment.
-pub(super) fn method(class: &Class, method: &Method) -> String {
+/// Returns the indentation of `method`, and its declaration up to the parameters.
+pub(super) fn head(method: &Method) -> (&'static str, String) {
     let (indent, keywords) = match method.form {
         Form::Method => ("  ", ""),
         Form::Static => ("  ", "static async "),
         Form::Function => ("", "export function "),
     };
+    (indent, format!("{keywords}{}(", method.name))
+}
+
+/// Returns the declaration of `method`, with its comment.
+pub(super) fn method(class: &Class, method: &Method) -> String {
+    let (indent, start) = head(method);
     let result = method.result.map_or_else(|| types::result(method.operation.result), Into::into);
-    let start = format!("{keywords}{}(", method.name);
     let end = format!("): Promise<{result}> {{");
 
     let mut out = comment(indent, &text::paragraphs(class, method));
@@ -90,7 +95,7 @@ fn arguments_function(indent: &str, class: &Class, method: &Method) -> String {
         values.push(format!("...this.#{}(given)", camel(set.name)));
     }
     if !bindings.is_empty() {
-        let name = method.name;
+        let name = &method.name;
         let options = method.options.unwrap_or_else(|| panic!("{name} needs a type of options"));
         inputs.push(format!("{{ {} }}: {}", bindings.join(", "), options.kind));
     }

@@ -82,7 +82,7 @@ pub(super) struct Options {
 
 /// A method that forwards to one operation.
 pub(super) struct Method {
-    pub(super) name: &'static str,
+    pub(super) name: String,
     pub(super) operation: &'static Operation,
     pub(super) form: Form,
     pub(super) call: Call,
@@ -101,11 +101,11 @@ pub(super) struct Method {
 }
 
 impl Method {
-    pub(super) fn new(name: &'static str, operation: &str) -> Method {
+    pub(super) fn new(name: &str, operation: &str) -> Method {
         let operation =
             API.entry(operation).unwrap_or_else(|| panic!("unknown operation {operation}"));
         Method {
-            name,
+            name: name.to_owned(),
             operation,
             form: Form::Method,
             call: Call::Direct,

@@ -1,6 +1,6 @@
 //! Counters, queues, caches, persistent nodes and the functions for trees.
 
-use super::{INHERITED_INBOX, OWN_INBOX, PATH, RECIPE, cancellable};
+use super::{FUNCTIONS, INHERITED_INBOX, OWN_INBOX, PATH, RECIPE};
 use crate::node::recipes::model::Decoder::{Expression, Function};
 use crate::node::recipes::model::Source::{Converted, Omitted, Required, Value};
 use crate::node::recipes::model::{Call, Class, Form, Method, Source};
@@ -39,12 +39,7 @@ fn counter() -> Class {
         file: "counter.ts",
         inbox: OWN_INBOX,
         sources: &[PATH],
-        methods: vec![
-            Method::new("get", "counter_get"),
-            Method::new("add", "counter_add"),
-            Method::new("set", "counter_set"),
-            Method::new("compareAndSet", "counter_compare_and_set"),
-        ],
+        methods: vec![],
     }
 }
 
@@ -79,7 +74,7 @@ fn queue() -> Class {
         file: "queue.ts",
         inbox: INHERITED_INBOX,
         sources: &[QUEUE_PATH, ("priority", Omitted)],
-        methods: vec![Method::new("put", "queue_put"), Method::new("putMany", "queue_put_many")],
+        methods: vec![],
     }
 }
 
@@ -109,7 +104,6 @@ fn locking_queue() -> Class {
                 .summary(
                     "Locks and returns the first unlocked item, or returns null if there is none.",
                 ),
-            Method::new("peek", "locking_queue_peek"),
             length("locking_queue_length"),
         ],
     }
@@ -140,24 +134,10 @@ fn persistent_node() -> Class {
                 .decoder(Expression("new PersistentNode(inbox, value)")),
             Method::new("kept", "persistent_node_kept")
                 .decoder(Expression("record.keptNode(value) as KeptNode")),
-            Method::new("now", "persistent_node_now"),
-            Method::new("set", "persistent_node_set"),
         ],
     }
 }
 
 fn tree() -> Class {
-    let function = |name, operation| cancellable(name, operation).form(Form::Function);
-    Class {
-        name: "functions",
-        file: "tree.ts",
-        inbox: "inbox",
-        sources: &[],
-        methods: vec![
-            function("ensurePath", "tree_ensure"),
-            function("putData", "tree_put"),
-            function("deleteTree", "tree_delete"),
-            function("copyTree", "tree_copy"),
-        ],
-    }
+    Class { name: FUNCTIONS, file: "tree.ts", inbox: "inbox", sources: &[], methods: vec![] }
 }

@@ -61,7 +61,6 @@ fn lock() -> Class {
                 "Acquires the lock if it is free and no client is waiting. Otherwise, returns \
                  null.",
             ),
-            Method::new("participants", "lock_participants"),
         ],
     }
 }
@@ -88,7 +87,6 @@ fn read_write_lock() -> Class {
                 "Acquires the lock for writing if it is free and no client is waiting. Otherwise, \
                  returns null.",
             ),
-            Method::new("participants", "read_write_lock_participants"),
         ],
     }
 }
@@ -103,7 +101,6 @@ fn semaphore() -> Class {
             acquire("acquire", "semaphore_acquire"),
             try_acquire("tryAcquire", "semaphore_acquire")
                 .summary("Acquires a permit if one is free. Otherwise, returns null."),
-            Method::new("participants", "semaphore_participants"),
         ],
     }
 }
@@ -114,7 +111,7 @@ fn hold() -> Class {
         file: "hold.ts",
         inbox: INHERITED_INBOX,
         sources: &[RECIPE],
-        methods: vec![Method::new("write", "hold_write")],
+        methods: vec![],
     }
 }
 
@@ -135,8 +132,6 @@ fn election() -> Class {
                 .options("Pick<AcquireOptions, \"signal\">", "SIGNAL")
                 .returns("Leadership")
                 .decoder(Function("this.#won")),
-            Method::new("leader", "election_leader"),
-            Method::new("candidates", "election_candidates"),
         ],
     }
 }
@@ -157,12 +152,7 @@ fn barrier() -> Class {
         file: "barrier.ts",
         inbox: OWN_INBOX,
         sources: &[PATH],
-        methods: vec![
-            Method::new("set", "barrier_set"),
-            Method::new("remove", "barrier_remove"),
-            Method::new("isSet", "barrier_is_set"),
-            cancellable("wait", "barrier_wait"),
-        ],
+        methods: vec![cancellable("wait", "barrier_wait")],
     }
 }
 
@@ -204,7 +194,6 @@ fn group() -> Class {
                 .returns("Membership")
                 .decoder(Expression("new Membership(this.#inbox, value)"))
                 .note("`await using` leaves the group at the end of the block."),
-            Method::new("members", "group_members"),
         ],
     }
 }
@@ -215,7 +204,7 @@ fn membership() -> Class {
         file: "group.ts",
         inbox: INHERITED_INBOX,
         sources: &[RECIPE],
-        methods: vec![Method::new("update", "group_update"), release("leave", "group_leave")],
+        methods: vec![release("leave", "group_leave")],
     }
 }
 
@@ -225,6 +214,6 @@ fn partitioner() -> Class {
         file: "partitioner.ts",
         inbox: INHERITED_INBOX,
         sources: &[RECIPE],
-        methods: vec![Method::new("held", "partitioner_held")],
+        methods: vec![],
     }
 }

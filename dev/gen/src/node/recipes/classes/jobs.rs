@@ -52,22 +52,12 @@ fn task_queue() -> Class {
             "Each report is the `payload` of a `task_progress` event. The stream rejects with \
              `NO_NODE` if the job does not exist or is deleted.",
         ),
-        cancellable("status", "task_queue_status"),
         cancellable("cancel", "task_queue_cancel").with("reason", Optional),
         Method::new("deadLetters", "task_queue_dead_letters")
             .options("DeadLetterOptions", "DEAD_LETTER_NAMES"),
-        cancellable("replay", "task_queue_replay"),
         Method::new("replayDead", "task_queue_replay_dead")
             .options("ReplayOptions", "REPLAY_NAMES")
             .with("causes", causes),
-        cancellable("forget", "task_queue_forget"),
-        cancellable("forgetResults", "task_queue_forget_results"),
-        cancellable("forgetDead", "task_queue_forget_dead"),
-        cancellable("pause", "task_queue_pause"),
-        cancellable("resume", "task_queue_resume"),
-        cancellable("isPaused", "task_queue_is_paused"),
-        cancellable("pauseWorker", "task_queue_pause_worker"),
-        cancellable("resumeWorker", "task_queue_resume_worker"),
         cancellable("drainWorker", "task_queue_drain_worker")
             .with("root", Value("this.#rootToDrain(worker)"))
             .note(
@@ -78,8 +68,6 @@ fn task_queue() -> Class {
             "Rejects with `WOULD_DEADLOCK` in the handler of one of these jobs, which would wait \
              for itself.",
         ),
-        cancellable("metrics", "task_queue_metrics"),
-        cancellable("counts", "task_queue_counts"),
         Method::new("claim", "task_queue_claim")
             .with("worker", optional_worker("worker?: string"))
             .options("ClaimOptions", "CLAIM_NAMES")
@@ -95,13 +83,7 @@ fn schedules() -> Class {
         file: "tasks/schedules.ts",
         inbox: OWN_INBOX,
         sources: &[ROOT],
-        methods: vec![
-            cancellable("list", "schedule_list"),
-            cancellable("remove", "schedule_remove"),
-            cancellable("pause", "schedule_pause"),
-            cancellable("resume", "schedule_resume"),
-            cancellable("run", "schedule_run"),
-        ],
+        methods: vec![],
     }
 }
 
