@@ -18,6 +18,10 @@ use crate::build::workspace;
 /// Each layered directory, with its modules from lowest to highest. A module may import only from
 /// itself and from lower layers. Unlisted modules are not checked.
 const LAYERS: &[(&str, &[&str])] = &[
+    (
+        "bindings/glue/src",
+        &["api", "argument", "invocation", "running", "operations", "table", "op", "client"],
+    ),
     ("core/recipes/src", &["base", "lock", "data", "queue", "jobs", "holders"]),
     (
         "core/recipes/src/jobs",
