@@ -44,8 +44,8 @@ impl Invocation {
     /// Returns the error for a read that does not match the API table.
     ///
     /// The caller's arguments were validated when the call was created, and omitted ones were given
-    /// their defaults. The operation's function has therefore used the wrong name or type, or has read
-    /// the argument twice.
+    /// their defaults. The operation's function has therefore used the wrong name or type, or has
+    /// read the argument twice.
     fn wrong_type(&self, name: &str, expected: &str) -> Error {
         let operation = self.operation.name;
         Error::invalid_argument(format!("{operation}: {name} is missing or is not {expected}"))

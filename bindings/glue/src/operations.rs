@@ -1,7 +1,7 @@
 //! The operations of the recipes.
 //!
-//! Each operation has one [`Entry`] with its declaration, from which the SDKs are generated, and its
-//! function. A function takes the arguments from its call by name.
+//! Each operation has one [`Entry`] with its declaration, from which the SDKs are generated, and
+//! its function. A function takes the arguments from its call by name.
 
 mod barrier;
 mod cache;

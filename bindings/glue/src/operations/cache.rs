@@ -128,7 +128,9 @@ impl Cache {
         };
         let event = tokio::select! {
             biased;
-            () = self.tree.renewed() => return Some(RecipeEvent::of(RecipeEventKind::SessionRenewed)),
+            () = self.tree.renewed() => {
+                return Some(RecipeEvent::of(RecipeEventKind::SessionRenewed));
+            }
             event = self.tree.next() => event?,
         };
         Some(match event {

@@ -19,7 +19,7 @@ use crate::running::{Held, Ordering, Recipe, Recipes, Resource, Running};
 use crate::value::{Field, Record};
 use crate::{Error, RecipeEvent, RecipeEventKind, Value};
 
-pub(crate) const LAYOUT: Arg = opt(
+const LAYOUT: Arg = opt(
     "layout",
     Kind::ElectionLayout,
     DefaultValue::Variant("pinfold"),
@@ -27,7 +27,7 @@ pub(crate) const LAYOUT: Arg = opt(
      election with clients of that library.",
 );
 
-pub(crate) const PRIORITY: Arg = opt(
+const PRIORITY: Arg = opt(
     "priority",
     Kind::I32,
     DefaultValue::Number(-1),

@@ -108,21 +108,21 @@ where
 
 impl Operation {
     /// Returns the entry of an operation that `function` runs on a client.
-    pub(super) const fn runs(
-        self,
-        ordering: Ordering,
-        function: &'static (impl AsyncFn(Arc<Recipes>, Invocation) -> Reply + ClientFunction),
-    ) -> Entry {
+    ///
+    /// The bound `AsyncFn` lets the compiler infer the parameters of a closure.
+    pub(super) const fn runs<F>(self, ordering: Ordering, function: &'static F) -> Entry
+    where
+        F: AsyncFn(Arc<Recipes>, Invocation) -> Reply + ClientFunction,
+    {
         self.into_entry(ordering, Run::Client(function))
     }
 
     /// Returns the entry of an App's operation, which a client and the test modes share. Its first
     /// argument must be the root.
-    pub(super) const fn runs_on_store(
-        self,
-        ordering: Ordering,
-        function: &'static (impl AsyncFn(JobStore<'_>, Invocation) -> Reply + for<'a> StoreFunction<'a>),
-    ) -> Entry {
+    pub(super) const fn runs_on_store<F>(self, ordering: Ordering, function: &'static F) -> Entry
+    where
+        F: AsyncFn(JobStore<'_>, Invocation) -> Reply + for<'a> StoreFunction<'a>,
+    {
         self.into_entry(ordering, Run::Store(function))
     }
 

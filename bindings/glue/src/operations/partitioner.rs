@@ -18,7 +18,6 @@ use crate::{Error, RecipeEvent, RecipeEventKind, Value};
 
 const ITEM: Arg = arg("item", Kind::Text, "The name of the item.");
 const OPS: Arg = arg("ops", Kind::MultiOps, "The operations to apply, in order.");
-const TOKEN: Arg = arg("token", Kind::I64, "The token of the ownership that the call belongs to.");
 
 const ID: Arg =
     arg("id", Kind::Text, "The ID of this member, which must be unique within the group.");

@@ -10,16 +10,16 @@ use crate::running::Ordering;
 use crate::value::{Field, Record};
 use crate::{Error, Value};
 
-pub(crate) const PRIORITY: Arg = opt(
+pub(super) const PRIORITY: Arg = opt(
     "priority",
     Kind::U32,
     Default::Number(100),
     "The priority, from 0 (delivered first) to 999 (delivered last). Items of equal priority are \
      delivered in FIFO order.",
 );
-pub(crate) const ITEM: Arg =
+pub(super) const ITEM: Arg =
     arg("data", Kind::Bytes, "The data of the item, up to 1,000,000 bytes.");
-pub(crate) const ITEMS: Arg =
+pub(super) const ITEMS: Arg =
     arg("items", Kind::BytesList, "The items to add, each up to 1,000,000 bytes.");
 
 pub(crate) static OPERATIONS: &[Entry] = &[

@@ -97,7 +97,7 @@ fn elapsed_wait_returns_null_or_timeout_as_configured() {
 }
 
 #[test]
-fn every_recipe_operation_is_implemented() {
+fn no_recipe_operation_panics_on_invalid_arguments() {
     let server = Server::start(ServerOptions::default()).unwrap();
     let client = open(&server);
     for operation in API.entries() {

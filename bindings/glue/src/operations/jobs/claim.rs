@@ -15,30 +15,30 @@ use crate::running::{Ordering, Recipe, Recipes, revocation_reason};
 use crate::value::{Field, Record};
 use crate::{Error, RecipeEvent, RecipeEventKind, Value};
 
-pub(crate) const TOKEN: Arg = opt(
+pub(super) const TOKEN: Arg = opt(
     "token",
     Kind::I64,
     DefaultValue::Number(0),
     "The fencing token from the `assigned` event, which identifies one assignment of the job. 0 \
      selects the worker's current assignment.",
 );
-pub(crate) const REASON: Arg = arg("reason", Kind::Text, "A description of the failure.");
-pub(crate) const RETRYABLE: Arg = opt(
+pub(super) const REASON: Arg = arg("reason", Kind::Text, "A description of the failure.");
+pub(super) const RETRYABLE: Arg = opt(
     "retryable",
     Kind::Bool,
     DefaultValue::Bool(true),
     "Whether another attempt could succeed. If false, the job becomes a dead letter immediately.",
 );
-pub(crate) const TRACE: Arg = opt(
+pub(super) const TRACE: Arg = opt(
     "trace",
     Kind::Text,
     DefaultValue::Empty,
     "A stack trace to record in the log and in the dead letter. The dead letter keeps up to 8 KiB \
      of the trace.",
 );
-pub(crate) const PROGRESS: Arg =
+pub(super) const PROGRESS: Arg =
     arg("data", Kind::Bytes, "Application-defined progress data, up to 16 KiB.");
-pub(crate) const RESULT: Arg =
+pub(super) const RESULT: Arg =
     arg("result", Kind::Bytes, "The result of the job, up to 1,000,000 bytes.");
 
 pub(crate) static OPERATIONS: &[Entry] = &[

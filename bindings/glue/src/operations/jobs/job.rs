@@ -91,8 +91,8 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     }
     .runs_on_store(Ordering::Plain, &async |mut store, mut call| {
         let data = call.job()?.progress(&mut store).await.map_err(about_job)?;
-        Ok(data
-            .map_or(Value::Null, |data| Value::Record(Record::new([("data", Field::Bytes(data))]))))
+        let record = |data| Value::Record(Record::new([("data", Field::Bytes(data))]));
+        Ok(data.map_or(Value::Null, record))
     }),
     Operation {
         name: "job_next_progress",

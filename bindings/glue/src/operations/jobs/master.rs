@@ -63,9 +63,8 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     .runs(Ordering::Plain, &async |recipes, mut call| {
         let strategy: Option<Arc<dyn Strategy>> = match call.number("strategy")? {
             1 => Some(Arc::new(RoundRobin::default())),
-            // A custom strategy is application code, which must not run on a runtime
-            // thread. We therefore send the application an event whenever the strategy has
-            // to choose a worker.
+            // A custom strategy is application code, which must not run on a runtime thread. We
+            // therefore send the application an event whenever the strategy has to choose a worker.
             2 => None,
             _ => Some(Arc::new(LeastLoaded)),
         };

@@ -105,10 +105,8 @@ pub(crate) static OPERATIONS: &[Entry] = &[
     }
     .runs(Ordering::Plain, &async |recipes, mut call| {
         let declared: Vec<ScheduleDefinition> = from_json(call.text("schedules")?.as_bytes())?;
-        recipes
-            .schedules(&mut call)?
-            .declare_definitions(&call.strings("tasks")?, &declared)
-            .await?;
+        let schedules = recipes.schedules(&mut call)?;
+        schedules.declare_definitions(&call.strings("tasks")?, &declared).await?;
         Ok(Value::Done)
     })
     .without_method(),

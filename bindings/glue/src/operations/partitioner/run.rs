@@ -6,12 +6,14 @@ use pinfold_client as core;
 use pinfold_recipes::internal::{Ownership, PartitionRun, end_partition_run, join_for_run};
 use pinfold_system::internal::lock;
 
-use super::{CAPACITY, ID, ITEM, ITEMS, Member, OPS, TOKEN};
-use crate::api::{Default, Kind, OWNERSHIP, Operation, PATH, arg, opt};
+use super::{CAPACITY, ID, ITEM, ITEMS, Member, OPS};
+use crate::api::{Arg, Default, Kind, OWNERSHIP, Operation, PATH, arg, opt};
 use crate::operations::{Entry, HANDLE};
 use crate::running::{AnyRunning, Held, Ordering, Resource};
 use crate::value::{Field, Record};
 use crate::{Error, RecipeEventKind, Value};
+
+const TOKEN: Arg = arg("token", Kind::I64, "The token of the ownership that the call belongs to.");
 
 pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
@@ -95,10 +97,8 @@ pub(crate) static OPERATIONS: &[Entry] = &[
             let record = ownership_record(call.ticket, &ownership);
 
             lock(&member.ownerships).insert(call.ticket, ownership);
-            recipes.register(
-                call.ticket,
-                Held::new(Resource::Partition(hold), RecipeEventKind::PartitionLost),
-            );
+            let held = Held::new(Resource::Partition(hold), RecipeEventKind::PartitionLost);
+            recipes.register(call.ticket, held);
             recipes.begin_work(call.ticket, recipe, &[call.ticket, recipe]);
             Ok(Value::Record(record))
         };
@@ -126,8 +126,8 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         if let Some(failed) = ownership.take_if(|_| !error.is_empty()) {
             failed.fail(&error);
         }
-        // This waits for the writes that the work has left pending. It fails only
-        // if the hold has already been lost or released.
+        // This waits for the writes that the work has left pending. It fails only if the hold has
+        // already been lost or released.
         let _ = recipes.stop_with(hold, async |_: Held| Ok(())).await;
         if let Some(ownership) = ownership {
             ownership.finish().await;
