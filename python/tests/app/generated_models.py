@@ -48,6 +48,27 @@ def _rarely(usual: Shape, *unusual: Any) -> Shape:
     return Shape(usual.annotation, draw)
 
 
+LOOSE_VALUES = [
+    UUID(int=3),
+    Decimal("9.99"),
+    datetime(2030, 7, 1, 20, tzinfo=BERLIN),
+    datetime(2030, 7, 1, 20, tzinfo=timezone.utc),
+    timedelta(hours=36),
+    b"a",
+    State.PAID,
+    Level.LOW,
+    (1, date(2030, 1, 2)),
+    {UUID(int=2), UUID(int=1), UUID(int=7)},
+    {1: "a", 2: Decimal(1)},
+    {None: 1, "a": 2},
+    {State.OPEN: 1},
+    {1: "a", "1": "b"},
+    {"note": UUID(int=4)},
+    [Decimal(1), float("nan")],
+    "text",
+]
+"""Values for a field whose annotation does not name their classes."""
+
 KEYS = [
     _rarely(one_of(str, "", "a", "é\n\x00\x7f\u2028", '"note":', ',"id"\t:0}', *NAMES), "\ud800"),
     _rarely(one_of(int, 0, 1, 12, -7, 2**70), True, 2.0, "1", Level.LOW),
@@ -79,6 +100,9 @@ LEAVES = [
     one_of(timedelta, timedelta(0), timedelta(-3, 0, 1), timedelta(400)),
     _rarely(one_of(Any, None, 1e300, [1, "a"], {"note": {"id": 1.5}}), (1,), {1: 2}, Card(), b"a"),
     _rarely(one_of(dict[str, Any], {}, {"a": "\ufffd"}), {"a": "\ud800"}, {"a": {"\ud800": 1}}),
+    one_of(Any, *LOOSE_VALUES),
+    one_of(dict[str, Any], {}, {"a": 1e16}, *({"a": 1e16, "b": it} for it in LOOSE_VALUES)),
+    one_of(list[Any] | None, None, [0], LOOSE_VALUES[:4], *([it, it] for it in LOOSE_VALUES)),
     one_of(Literal[1, "1", True], 1, "1", True),
     _rarely(one_of(Annotated[int, Field(gt=0)], 1, 2), 0),
     _rarely(one_of(Annotated[str, Field(pattern="^a", max_length=2)], "a", "ab"), "b", "abc"),

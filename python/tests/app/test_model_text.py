@@ -6,6 +6,7 @@
 import os
 import sys
 from collections.abc import Callable
+from datetime import datetime
 from decimal import Decimal
 from random import Random
 from typing import Annotated, Any, Literal
@@ -13,10 +14,9 @@ from uuid import UUID, uuid4
 
 import pydantic
 import pytest
-from generated_models import Card, Comment, Transfer, generate_nested_model
-from test_losses import EVENING
-from test_model_results import Visit
-from test_round_trip import Event, signature_for
+from generated_models import LOOSE_VALUES, Card, Comment, Transfer, generate_nested_model
+from round_trip import signature_for
+from sample_values import EVENING, Event, Visit
 
 from pinfold._app.json_form.models import Model
 from pinfold._app.json_form.signature import Signature
@@ -205,6 +205,47 @@ def test_usual_model_takes_no_call_of_python_for_each_of_its_parts(
     small, large = (cls(method=Card(), lines=it) for it in (lines[:1], lines))
     calls = count_calls(annotation, small, is_result)
     assert count_calls(annotation, large, is_result) < calls + 500
+
+
+class TaggedOrder(Order):
+    details: dict[str, Any]
+
+
+class LooseLine(Line):
+    details: dict[str, Any] = {}
+
+
+class LooseOrder(pydantic.BaseModel):
+    lines: list[LooseLine]
+    details: dict[str, Any]
+    placed: datetime
+
+
+@pytest.mark.parametrize("is_result", [False, True])
+def test_label_in_a_loose_field_takes_no_walk_over_the_other_fields(is_result: bool) -> None:
+    lines = [Line(sku="a", quantity=1, price=Decimal(2)) for _ in range(1000)]
+    small, large = (
+        TaggedOrder(id=uuid4(), lines=it, details={"basket": uuid4()}) for it in (lines[:1], lines)
+    )
+    assert compare(TaggedOrder, large)
+    calls = count_calls(TaggedOrder, small, is_result)
+    assert count_calls(TaggedOrder, large, is_result) < calls + 500
+
+
+@pytest.mark.parametrize("value", LOOSE_VALUES, ids=repr)
+@pytest.mark.parametrize("placed", [EVENING, EVENING.replace(tzinfo=None)])
+def test_loose_fields_of_several_models_share_their_labels(value: Any, placed: datetime) -> None:
+    details = [{"a": value}, {}, {"a": value, "b": uuid4()}, {"b": uuid4()}]
+    lines = [LooseLine(sku="a", quantity=1, price=Decimal(2), details=it) for it in details]
+    order = LooseOrder(lines=lines, details={"a": value}, placed=placed)
+    compare(LooseOrder, order)
+    compare(list[LooseOrder], [order, order])
+
+
+def test_iterator_in_a_loose_field_of_a_result_keeps_its_items() -> None:
+    order = TaggedOrder(lines=[], details={"basket": uuid4(), "rest": iter([1, 2])})
+    with pytest.warns(RuntimeWarning):
+        assert b'"rest":[1,2]' in signature_for(TaggedOrder).encode_result(order)
 
 
 @pytest.mark.parametrize("is_result", [False, True])

@@ -31,13 +31,15 @@ from .labels import (
     without_label,
 )
 from .unset import dump_marked, load_marked
-from .values import Labelled, MismatchError, contains
+from .values import JSON_SCALARS, Labelled, MismatchError, contains
 
 REPEATED_LABEL = b"\t "
 """Repeats the previous label. Every other label also starts with these bytes."""
 
 ZONE_START = b'" \t'
 """Ends the text of a ``datetime`` that its zone follows."""
+
+_UNLABELLED = JSON_SCALARS | {list, dict}
 
 _CHARACTER_BITS = 7
 _MARKS = re.compile(rb"([\[,:])(?=\t)(?:\t\t )?(\t (?:[ \t]{24})?)?(?=[^\s,:\]}])")
@@ -47,6 +49,7 @@ _TOKEN = os.urandom(8).hex()
 """Starts the strings that stand for whitespace while the text is written or parsed."""
 
 _OPENING, _CLOSING = re.compile(rf'\["{_TOKEN}([ t]*)",'.encode()), f',"{_TOKEN}"]'.encode()
+_REPEATED_OPENING = f'["{_TOKEN}t ",'.encode()
 _ZONE_END = re.compile(rf'{_TOKEN}z([ t]*)"'.encode())
 
 OUTPUT_PLACE = [f"{_TOKEN}tt ", None, _TOKEN]
@@ -116,16 +119,21 @@ class Speller:
 
     def _spell_parts(self, data: Any) -> Any:
         if isinstance(data, dict):
-            return {key: self.spell(part) for key, part in data.items()}
+            return {
+                key: part if type(part) in JSON_SCALARS else self.spell(part)
+                for key, part in data.items()
+            }
         return list(map(self.spell, data)) if isinstance(data, list | tuple) else data
 
 
 def dump_labelled(data: Any) -> bytes:
     """Serializes data that comes from a :class:`Speller`, or that contains ``OUTPUT_PLACE``."""
     text = dump_marked(data)
-    if _CLOSING not in text:
+    if _TOKEN.encode() not in text:
         return text
     text = _ZONE_END.sub(lambda found: b'"' + found[1].replace(b"t", b"\t"), text)
+    # Most labels repeat the previous one, and need no call of Python.
+    text = text.replace(_REPEATED_OPENING, REPEATED_LABEL)
     return _OPENING.sub(lambda found: found[1].replace(b"t", b"\t"), text).replace(_CLOSING, b"")
 
 
@@ -169,20 +177,24 @@ def _attach(data: Any) -> Any:
     """Removes the strings of :func:`_spell_out`, and labels the values that follow them."""
     converted: Any
     if type(data) is list:
-        parts = converted = list(_attach_each(iter(data)))
+        parts = converted = _attach_each(iter(data))
     elif type(data) is dict:
-        parts = list(_attach_each(iter(data.values())))
-        keys = (key for key in data if not key.startswith(_TOKEN))
+        parts = _attach_each(iter(data.values()))
+        keys = data if len(parts) == len(data) else [it for it in data if _TOKEN not in it]
         converted = dict(zip(keys, parts, strict=True))
     else:
         return with_zone(*data.split(_TOKEN)) if type(data) is str and _TOKEN in data else data
-    has_labels = any(isinstance(part, Labelled) for part in parts)
-    return LABELLED_TYPES[type(data)](converted) if has_labels else converted
+    is_plain = _UNLABELLED.issuperset(map(type, parts))
+    return converted if is_plain else LABELLED_TYPES[type(data)](converted)
 
 
-def _attach_each(items: Iterator[Any]) -> Iterator[Any]:
+def _attach_each(items: Iterator[Any]) -> list[Any]:
+    parts = []
     for item in items:
-        if type(item) is str and item.startswith(_TOKEN):
-            yield attach_label(_attach(next(items)), item.removeprefix(_TOKEN))
+        if type(item) is not str:
+            parts.append(item if type(item) in JSON_SCALARS else _attach(item))
+        elif item.startswith(_TOKEN):
+            parts.append(attach_label(_attach(next(items)), item.removeprefix(_TOKEN)))
         else:
-            yield _attach(item)
+            parts.append(_attach(item) if _TOKEN in item else item)
+    return parts

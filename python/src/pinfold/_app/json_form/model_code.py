@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from contextlib import suppress
-from functools import lru_cache
+from functools import cache, lru_cache
 from importlib import import_module
 from typing import Any, get_args
 
@@ -37,12 +37,16 @@ def _has_serializer(*annotations: Any) -> bool:
     return any(isinstance(it, kinds) or _has_serializer(*get_args(it)) for it in annotations)
 
 
+@cache
+def _to_jsonable() -> Any:
+    return import_module("pydantic_core").to_jsonable_python
+
+
 def has_default_form(scalar: Any, data: Any) -> bool:
     """Returns ``False`` if a setting or a function has replaced Pydantic's form of a scalar."""
     # Only a setting lets Pydantic write some values, such as bytes that are not UTF-8.
     with suppress(ValueError, RuntimeError):
-        default = import_module("pydantic_core").to_jsonable_python(scalar, serialize_unknown=True)
-        return bool(default == data)
+        return bool(_to_jsonable()(scalar, serialize_unknown=True) == data)
     return False
 
 

@@ -6,6 +6,7 @@ import dataclasses
 from collections.abc import Callable, Iterable, Mapping
 from datetime import datetime, timedelta
 from enum import Enum
+from functools import lru_cache
 from typing import Any
 
 from .keys import find_model_key_label
@@ -66,7 +67,7 @@ def with_labels(
             is_plain = not isinstance(data, (dict, list)) or _is_stored_unchanged(value, data)
             return data if is_plain else visit_parts(value, data)
         added, stored = added_class(cls), data["value"] if is_tag else data
-        is_evident = declared in (cls, cls.__name__) and not isinstance(data, dict | list)
+        is_evident = declared in (cls, cls.__name__) and not isinstance(data, (dict, list))
         if stored is None or type(stored) is bool:
             return data
         is_moment = isinstance(value, datetime) and not added and type(stored) is str
@@ -108,18 +109,30 @@ def with_labels(
             return data
         if isinstance(value, (dict, Mapping)) and len(value) == len(data):
             return dict(zip(data, map(visit, value.values(), data.values()), strict=True))
-        if dataclasses.is_dataclass(value):
-            is_typed = type(data) is not UntypedFields
-            types = {it.name: it.type if is_typed else None for it in dataclasses.fields(value)}
-            if data.keys() <= types.keys():
-                # The keys in a Pydantic dataclass follow the rule for models.
-                is_pydantic = hasattr(value, "__pydantic_fields__")
-                pydantic_depth += is_pydantic
-                data = {it: visit(getattr(value, it), data[it], types[it]) for it in data}
-                pydantic_depth -= is_pydantic
+        cls: type = type(value)
+        types = _declared_types(cls, type(data) is not UntypedFields)
+        if types is not None and data.keys() <= types.keys():
+            # The keys in a Pydantic dataclass follow the rule for models.
+            is_pydantic = hasattr(value, "__pydantic_fields__")
+            pydantic_depth += is_pydantic
+            data = {
+                name: part
+                if (field := getattr(value, name)) is part and type(part) in JSON_SCALARS
+                else visit(field, part, types[name])
+                for name, part in data.items()
+            }
+            pydantic_depth -= is_pydantic
         return data
 
     return visit(value, data)
+
+
+@lru_cache(maxsize=1024)
+def _declared_types(cls: type, is_typed: bool) -> dict[str, Any] | None:
+    """Returns the annotation of each field that the reader knows, if ``cls`` is a dataclass."""
+    if not dataclasses.is_dataclass(cls):
+        return None
+    return {it.name: it.type if is_typed else None for it in dataclasses.fields(cls)}
 
 
 def _is_readable(cls: type, data: Any) -> bool:
