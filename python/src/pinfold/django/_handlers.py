@@ -18,6 +18,7 @@ from .._app.attempt import current_task
 from .._app.json_form.call_text import Written
 from .._app.json_form.parameters import find_layouts
 from .._app.json_form.signature import Signature, any_call
+from .._app.json_form.values import dump
 from .._recipes.tasks.failure import ending_of
 from ._results import AnyResult, AnyTask, record_attempts, restore, to_task_error, update
 
@@ -27,10 +28,10 @@ def handler_of(task: AnyTask, backend: str) -> Callable[..., Any]:
     sender, signature = type(task_backends[backend]), Signature(task.module_path, any_call)
 
     def run(*args: Any, **kwargs: Any) -> object:
-        result = _start(task, backend, args, kwargs)
+        result, call = _start(task, backend, args, kwargs)
         task_started.send(sender, task_result=result)
         try:
-            return _succeed(result, _call(result), signature)
+            return _succeed(result, _call(result), call, signature)
         except BaseException as error:
             _fail(result, error)
             raise
@@ -39,10 +40,10 @@ def handler_of(task: AnyTask, backend: str) -> Callable[..., Any]:
                 task_finished.send_robust(sender, task_result=result)
 
     async def run_async(*args: Any, **kwargs: Any) -> object:
-        result = _start(task, backend, args, kwargs)
+        result, call = _start(task, backend, args, kwargs)
         await task_started.asend(sender, task_result=result)
         try:
-            return _succeed(result, await _call(result), signature)
+            return _succeed(result, await _call(result), call, signature)
         except BaseException as error:
             _fail(result, error)
             raise
@@ -69,14 +70,20 @@ def _copy_parameters(task: AnyTask, handler: Callable[..., Any]) -> None:
     vars(inspect.unwrap(handler))["__signature__"] = inspect.Signature(plain)
 
 
-def _start(task: AnyTask, backend: str, args: Any, kwargs: Any) -> AnyResult:
+def _start(task: AnyTask, backend: str, args: Any, kwargs: Any) -> tuple[AnyResult, bytes]:
+    """Returns the result of a job that is running, and its arguments as a JSON object."""
     running = current_task()
     call = {"args": args, "kwargs": kwargs}
+    try:
+        text = dump(call)
+    except TypeError:
+        # Another caller than Django's has passed values that JSON lacks.
+        text = dump(call := normalize_json(call))
     result = restore(task, backend, running.metadata, running._submitted_at_ms, call)
     update(result, status=TaskResultStatus.RUNNING)
     worker = f"{socket.gethostname()}-{os.getpid()}"
     record_attempts(result, running.attempt, worker, timezone.now())
-    return result
+    return result, text
 
 
 def _call(result: AnyResult) -> Any:
@@ -87,13 +94,13 @@ def _call(result: AnyResult) -> Any:
     return result.task.func(*context, *args, **kwargs)
 
 
-def _succeed(result: AnyResult, value: object, signature: Signature) -> Written:
-    """Marks the result as successful, and returns what Pinfold stores for it."""
+def _succeed(result: AnyResult, value: object, call: bytes, signature: Signature) -> Written:
+    """Marks the result as successful, and returns what Pinfold stores: the value and ``call``."""
     current_task()._keep_result(value)
     value = normalize_json(value)
-    stored = {"value": value, "args": result.args, "kwargs": result.kwargs}
     # A value that cannot be stored must fail the job before `task_finished` reports its status.
-    text = signature.encode_result(stored)
+    text = signature.encode_result({"value": value})[:-1] + b"," + call[1:]
+    signature.check_result_size(text)
     # Reading `is_cancelled` would discard the result of a function that has finished its work.
     if not current_task()._is_cancelled:
         status = TaskResultStatus.SUCCESSFUL

@@ -89,7 +89,9 @@ def restore(
     if run_after or any(getattr(task, name) != value for name, value in fields.items()):
         task = replace(task, **fields)
     id = metadata.get("django.id", "")
-    result = new_result(task, id, call.get("args", ()), call.get("kwargs", {}))
+    # The arguments are JSON data already, which Django would convert again item by item.
+    result = new_result(task, id, (), {})
+    update(result, args=list(call.get("args", ())), kwargs=call.get("kwargs", {}))
     update(result, enqueued_at=to_datetime(int(metadata.get("django.enqueued_ms", submitted_ms))))
     return result
 
