@@ -1,4 +1,4 @@
-//! The demo application, which consists of a server, masters, workers and a task submitter.
+//! The demo application, which consists of a server, masters, workers and a job submitter.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -52,7 +52,7 @@ pub(crate) struct Application {
     pub(crate) master: String,
     /// The time at which the leading master reported its election.
     pub(crate) elected: Instant,
-    /// The task counts from the last successful update.
+    /// The job counts from the last successful update.
     pub(crate) counts: Counts,
     pub(crate) server: Server,
     output: UnboundedReceiver<OutputLine>,
@@ -86,7 +86,7 @@ impl Application {
         })
     }
 
-    /// Sleeps for one polling interval, then reads the processes' output and the task counts.
+    /// Sleeps for one polling interval, then reads the processes' output and the job counts.
     pub(crate) async fn update(&mut self) -> Result<()> {
         tokio::time::sleep(POLL_INTERVAL).await;
         while let Ok(line) = self.output.try_recv() {
@@ -105,14 +105,13 @@ impl Application {
         Ok(())
     }
 
-    /// Returns `true` if every task that has been submitted so far is finished.
+    /// Returns `true` if every job that has been submitted so far is finished.
     pub(crate) fn is_idle(&self) -> bool {
-        self.submitter.is_idle()
-            && self.counts.done + self.counts.dead >= self.submitter.tasks.len()
+        self.submitter.is_idle() && self.counts.done + self.counts.dead >= self.submitter.jobs.len()
     }
 
-    /// Submits another `percent` percent of the tasks, and waits until a total of `done` tasks have
-    /// finished. The wait also ends if no submitted task is left unfinished.
+    /// Submits another `percent` percent of the jobs, and waits until a total of `done` jobs have
+    /// finished. The wait also ends if no submitted job is left unfinished.
     pub(crate) async fn submit_and_wait(&mut self, percent: usize, done: usize) -> Result<()> {
         self.submitter.submit(percent);
         while !self.submitter.is_idle() || (self.counts.done < done && !self.is_idle()) {

@@ -39,7 +39,7 @@ impl AddAssign for Count {
     }
 }
 
-/// The input files in task order, with their expected counts.
+/// The input files in job order, with their expected counts.
 pub(crate) struct Corpus {
     pub(crate) files: Vec<String>,
     pub(crate) counts: Vec<Count>,
@@ -70,7 +70,7 @@ impl Corpus {
     }
 
     /// Reads each file and computes its expected counts locally. Unreadable files are left out of
-    /// the corpus, so no task is submitted for them.
+    /// the corpus, so no job is submitted for them.
     fn from_files(chosen: Vec<String>) -> Corpus {
         let mut corpus = Corpus { files: Vec::new(), counts: Vec::new(), total: Count::default() };
         for file in chosen {

@@ -4,7 +4,7 @@ use pinfold_client::{Client, Error};
 
 use crate::submitter::ROOT;
 
-/// The number of tasks in each state, and the number of workers.
+/// The number of jobs in each state, and the number of workers.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Counts {
     pub(crate) waiting: usize,
@@ -14,8 +14,8 @@ pub(crate) struct Counts {
     pub(crate) workers: usize,
 }
 
-/// Reads the task and worker counts in two round trips, each with pipelined requests. The second
-/// round trip counts the tasks that are assigned to each worker.
+/// Reads the job and worker counts in two round trips, each with pipelined requests. The second
+/// round trip counts the jobs that are assigned to each worker.
 pub(crate) async fn read(client: &Client) -> Result<Counts, Error> {
     let [waiting, done, dead, workers] =
         ["tasks", "results", "dead", "workers"].map(|parent| count_children(client, parent));
@@ -30,7 +30,7 @@ pub(crate) async fn read(client: &Client) -> Result<Counts, Error> {
     Ok(Counts { waiting, assigned, done, dead, workers: workers.await? })
 }
 
-/// Performs a `sync`, and then returns the number of tasks assigned to `worker`.
+/// Performs a `sync`, and then returns the number of jobs assigned to `worker`.
 pub(crate) async fn assigned(client: &Client, worker: &str) -> Result<usize, Error> {
     client.sync(ROOT).await?;
     count_children(client, &format!("assign/{worker}")).await

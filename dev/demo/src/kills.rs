@@ -9,7 +9,7 @@ use crate::counts;
 
 /// The demo fails if a recovery takes longer than this.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
-/// Maximum time to wait for the master to assign a task to the paused worker.
+/// Maximum time to wait for the master to assign a job to the paused worker.
 const ASSIGNMENT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The worker that gets killed.
 const WORKER: &str = "worker-python";
@@ -21,16 +21,16 @@ pub(crate) struct Kills {
     pub(crate) successor: String,
     pub(crate) master_gap_ms: u64,
     pub(crate) worker: &'static str,
-    /// Number of tasks that were assigned to the worker when it was killed.
+    /// Number of jobs that were assigned to the worker when it was killed.
     #[serde(rename = "worker_in_hand")]
-    pub(crate) worker_tasks: usize,
+    pub(crate) worker_jobs: usize,
     pub(crate) worker_gap_ms: u64,
     pub(crate) server_gap_ms: u64,
 }
 
 /// Kills each process after the application has recovered from the previous kill.
 ///
-/// More tasks are submitted between the kills, so that every kill happens under load.
+/// More jobs are submitted between the kills, so that every kill happens under load.
 pub(crate) async fn run(application: &mut Application) -> Result<Kills> {
     let mut kills = Kills { worker: WORKER, ..Kills::default() };
     kill_master(application, &mut kills).await?;
@@ -55,28 +55,28 @@ async fn kill_master(application: &mut Application, kills: &mut Kills) -> Result
 }
 
 async fn kill_worker(application: &mut Application, kills: &mut Kills) -> Result<()> {
-    // Pause the worker first, so that it cannot finish its assigned tasks before the kill.
+    // Pause the worker first, so that it cannot finish its assigned jobs before the kill.
     application.processes.pause(WORKER)?;
     application.submitter.submit(10);
     let paused = Instant::now();
-    while paused.elapsed() < ASSIGNMENT_TIMEOUT && kills.worker_tasks == 0 {
-        kills.worker_tasks = counts::assigned(&application.client, WORKER).await?;
+    while paused.elapsed() < ASSIGNMENT_TIMEOUT && kills.worker_jobs == 0 {
+        kills.worker_jobs = counts::assigned(&application.client, WORKER).await?;
         application.update().await?;
     }
     application.processes.kill(WORKER)?;
     let killed = Instant::now();
-    application.progress.log(&format!("kill -9 {WORKER}, which has {} tasks", kills.worker_tasks));
+    application.progress.log(&format!("kill -9 {WORKER}, which has {} jobs", kills.worker_jobs));
     while counts::assigned(&application.client, WORKER).await? > 0 {
-        ensure!(killed.elapsed() < RECOVERY_TIMEOUT, "the tasks of {WORKER} were not reassigned");
+        ensure!(killed.elapsed() < RECOVERY_TIMEOUT, "the jobs of {WORKER} were not reassigned");
         application.update().await?;
     }
     kills.worker_gap_ms = killed.elapsed().as_millis() as u64;
-    application.progress.log(&format!("its tasks were reclaimed after {:.1?}", killed.elapsed()));
+    application.progress.log(&format!("its jobs were reclaimed after {:.1?}", killed.elapsed()));
     Ok(())
 }
 
 async fn kill_server(application: &mut Application, kills: &mut Kills) -> Result<()> {
-    // Submit the remaining tasks during the kill, to show that none is lost or duplicated.
+    // Submit the remaining jobs during the kill, to show that none is lost or duplicated.
     application.submitter.submit(100);
     application.update().await?;
     let (done, killed) = (application.counts.done, Instant::now());

@@ -19,7 +19,7 @@ use corpus::Corpus;
 use report::Report;
 
 /// The number of files to sample from the default directories.
-const DEFAULT_TASKS: usize = 3000;
+const DEFAULT_JOBS: usize = 3000;
 
 /// Count the words in a directory tree with a Python and a Node master and workers in four
 /// languages. Halfway through, kill -9 the leading master, a worker and the server. Then compare
@@ -52,7 +52,7 @@ fn main() -> ExitCode {
 fn run(args: &Args) -> Result<()> {
     let programs = Programs::build()?;
     eprintln!("counting the files directly, for comparison");
-    let limit = args.tasks.or(args.dir.is_empty().then_some(DEFAULT_TASKS));
+    let limit = args.tasks.or(args.dir.is_empty().then_some(DEFAULT_JOBS));
     let corpus = Corpus::collect(&args.dir, limit)?;
     let total = corpus.files.len();
     eprintln!("{total} files, {} bytes", corpus.total.bytes);

@@ -11,9 +11,9 @@ pub(crate) struct Progress {
     is_terminal: bool,
     total: usize,
     last_shown: Option<Instant>,
-    /// The time and the number of finished tasks when `rate` was last computed.
+    /// The time and the number of finished jobs when `rate` was last computed.
     last_sample: (Instant, usize),
-    /// Finished tasks per second.
+    /// Finished jobs per second.
     rate: f64,
 }
 
@@ -54,7 +54,7 @@ impl Progress {
         let dead = if *dead > 0 { format!(" · dead {dead}") } else { String::new() };
         let status = format!(
             "master {master} · workers {workers} · waiting {waiting} · assigned {assigned} · \
-             done {done}/{}{dead} · {:.0} tasks/s",
+             done {done}/{}{dead} · {:.0} jobs/s",
             self.total, self.rate,
         );
         self.print(&status, end);

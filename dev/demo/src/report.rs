@@ -1,4 +1,4 @@
-//! Verifies the result of the demo. Each task must have exactly one result, and that result must
+//! Verifies the result of the demo. Each job must have exactly one result, and that result must
 //! match the word count that was computed locally.
 
 use std::collections::{BTreeMap, HashSet};
@@ -20,15 +20,15 @@ pub(crate) struct Report {
     direct: Count,
     files: usize,
     results: usize,
-    /// Number of distinct task IDs.
+    /// Number of distinct job IDs.
     #[serde(skip)]
     distinct: usize,
     dead: usize,
-    /// Number of tasks that are still waiting or assigned.
+    /// Number of jobs that are still waiting or assigned.
     left: usize,
     reassigned: usize,
     by_worker: BTreeMap<String, usize>,
-    /// A description of each task whose result is incorrect.
+    /// A description of each job whose result is incorrect.
     wrong: Vec<String>,
     #[serde(rename = "chaos")]
     kills: Option<Kills>,
@@ -36,8 +36,7 @@ pub(crate) struct Report {
 }
 
 impl Report {
-    /// Reads the result of every task and compares it with the word count that was computed
-    /// locally.
+    /// Reads the result of every job and compares it with the word count that was computed locally.
     pub(crate) async fn collect(
         application: &Application,
         corpus: &Corpus,
@@ -49,7 +48,7 @@ impl Report {
             direct: corpus.total,
             files: corpus.files.len(),
             results: client.get_children(&format!("{ROOT}/results")).await?.0.len(),
-            distinct: submitter.tasks.iter().collect::<HashSet<_>>().len(),
+            distinct: submitter.jobs.iter().collect::<HashSet<_>>().len(),
             dead: counts.dead,
             left: counts.waiting + counts.assigned,
             kills,
@@ -57,22 +56,22 @@ impl Report {
         };
         let queue = TaskQueue::new(client.clone(), ROOT);
         let mut expected = corpus.files.iter().zip(&corpus.counts);
-        for tasks in submitter.tasks.chunks(BATCH_SIZE) {
+        for jobs in submitter.jobs.chunks(BATCH_SIZE) {
             // Spawn the reads, so that their requests are pipelined.
-            let spawn_read = |task: &JobId| {
-                let (queue, task) = (queue.clone(), task.clone());
-                tokio::spawn(async move { queue.result(&task).await })
+            let spawn_read = |job: &JobId| {
+                let (queue, job) = (queue.clone(), job.clone());
+                tokio::spawn(async move { queue.result(&job).await })
             };
-            let reads: Vec<_> = tasks.iter().map(spawn_read).collect();
-            for ((read, task), (file, direct)) in reads.into_iter().zip(tasks).zip(&mut expected) {
-                let result = read.await?.with_context(|| format!("cannot read task {task}"))?;
+            let reads: Vec<_> = jobs.iter().map(spawn_read).collect();
+            for ((read, job), (file, direct)) in reads.into_iter().zip(jobs).zip(&mut expected) {
+                let result = read.await?.with_context(|| format!("cannot read job {job}"))?;
                 *report.by_worker.entry(result.worker).or_default() += 1;
                 report.reassigned += usize::from(result.attempt > 1);
                 let count: Result<Count, String> = result
                     .result
                     .and_then(|json| serde_json::from_slice(&json).map_err(|e| e.to_string()));
                 if count != Ok(*direct) {
-                    report.wrong.push(format!("{task} {file}: {count:?}, expected {direct:?}"));
+                    report.wrong.push(format!("{job} {file}: {count:?}, expected {direct:?}"));
                 }
                 report.counted += count.unwrap_or_default();
             }
@@ -80,13 +79,13 @@ impl Report {
         Ok(report)
     }
 
-    /// Returns `true` if every task finished exactly once and with the correct result.
+    /// Returns `true` if every job finished exactly once and with the correct result.
     pub(crate) fn is_correct(&self) -> bool {
         let is_complete = self.is_exactly_once() && self.dead == 0 && self.left == 0;
         is_complete && self.counted == self.direct && self.wrong.is_empty()
     }
 
-    /// Returns `true` if every file has exactly one task and exactly one result.
+    /// Returns `true` if every file has exactly one job and exactly one result.
     fn is_exactly_once(&self) -> bool {
         self.results == self.files && self.distinct == self.files
     }
@@ -109,23 +108,23 @@ impl fmt::Display for Report {
         let mut row = |name: &str, value: &str| writeln!(out, "{name:24}{value}");
         row("totals", if counted == direct { "equal" } else { "DIFFERENT" })?;
         let once = if self.is_exactly_once() { "exactly once" } else { "NOT EXACTLY ONCE" };
-        row("tasks", &format!("{files} files, {results} results: {once}"))?;
+        row("jobs", &format!("{files} files, {results} results: {once}"))?;
         row("dead, left over", &format!("{dead}, {left}"))?;
-        row("started again", &format!("{reassigned} tasks"))?;
-        if let Some(kills @ Kills { master, successor, worker, worker_tasks, .. }) = &self.kills {
+        row("started again", &format!("{reassigned} jobs"))?;
+        if let Some(kills @ Kills { master, successor, worker, worker_jobs, .. }) = &self.kills {
             let gap = seconds(kills.master_gap_ms);
             row("master killed", &format!("{master}; {successor} took over after {gap:.1} s"))?;
             let gap = seconds(kills.worker_gap_ms);
-            let reclaimed = format!("{worker}; {worker_tasks} tasks reclaimed after {gap:.1} s");
+            let reclaimed = format!("{worker}; {worker_jobs} jobs reclaimed after {gap:.1} s");
             row("worker killed", &reclaimed)?;
             let gap = seconds(kills.server_gap_ms);
             row("server killed", &format!("work resumed after {gap:.1} s"))?;
         }
-        for (worker, tasks) in &self.by_worker {
-            row(worker, &format!("{tasks} tasks"))?;
+        for (worker, jobs) in &self.by_worker {
+            row(worker, &format!("{jobs} jobs"))?;
         }
         let elapsed = seconds(self.elapsed_ms);
-        row("time", &format!("{elapsed:.1} s, {:.0} tasks/s", *files as f64 / elapsed))?;
+        row("time", &format!("{elapsed:.1} s, {:.0} jobs/s", *files as f64 / elapsed))?;
         self.wrong.iter().take(20).try_for_each(|wrong| writeln!(out, "wrong: {wrong}"))
     }
 }
@@ -150,7 +149,7 @@ mod tests {
             Report { distinct: 1, ..correct() },
             Report { dead: 1, ..correct() },
             Report { left: 1, ..correct() },
-            Report { wrong: vec!["a task".into()], ..correct() },
+            Report { wrong: vec!["a job".into()], ..correct() },
         ] {
             assert!(!report.is_correct(), "{report}");
         }

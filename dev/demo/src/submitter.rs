@@ -1,4 +1,4 @@
-//! Submits one task per file, in batches.
+//! Submits one job per file, in batches.
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
@@ -14,13 +14,13 @@ pub(crate) const ROOT: &str = "/demo";
 /// in flight.
 pub(crate) const BATCH_SIZE: usize = 1_000;
 
-/// Submits tasks in the background, in the order of the corpus.
+/// Submits jobs in the background, in the order of the corpus.
 pub(crate) struct Submitter {
-    /// The IDs of the tasks whose submission has been acknowledged, in the order of the corpus.
-    pub(crate) tasks: Vec<JobId>,
+    /// The IDs of the jobs whose submission has been acknowledged, in the order of the corpus.
+    pub(crate) jobs: Vec<JobId>,
     client: Client,
     payloads: Vec<Bytes>,
-    /// The total number of tasks that the caller has asked to submit.
+    /// The total number of jobs that the caller has asked to submit.
     target: usize,
     in_flight: Option<JoinHandle<Result<Vec<JobId>, Error>>>,
 }
@@ -28,11 +28,11 @@ pub(crate) struct Submitter {
 impl Submitter {
     pub(crate) fn new(client: Client, corpus: &Corpus) -> Submitter {
         let payloads = corpus.files.iter().cloned().map(Bytes::from).collect();
-        Submitter { tasks: Vec::new(), client, payloads, target: 0, in_flight: None }
+        Submitter { jobs: Vec::new(), client, payloads, target: 0, in_flight: None }
     }
 
-    /// Starts submitting the next share of the tasks. `percent` is the size of the share, relative
-    /// to all tasks. If fewer tasks are left, this method submits the rest.
+    /// Starts submitting the next share of the jobs. `percent` is the size of the share, relative
+    /// to all jobs. If fewer jobs are left, this method submits the rest.
     pub(crate) fn submit(&mut self, percent: usize) {
         let total = self.payloads.len();
         self.target = total.min(self.target + (total * percent).div_ceil(100));
@@ -42,20 +42,20 @@ impl Submitter {
     /// Collects the IDs of a completed batch and starts the next batch.
     pub(crate) async fn poll(&mut self) -> Result<()> {
         if let Some(batch) = self.in_flight.take_if(|batch| batch.is_finished()) {
-            self.tasks.extend(batch.await?.context("cannot submit the tasks")?);
+            self.jobs.extend(batch.await?.context("cannot submit the jobs")?);
             self.start_batch();
         }
         Ok(())
     }
 
-    /// Returns `true` if all requested tasks have been submitted.
+    /// Returns `true` if all requested jobs have been submitted.
     pub(crate) fn is_idle(&self) -> bool {
-        self.tasks.len() == self.target
+        self.jobs.len() == self.target
     }
 
     fn start_batch(&mut self) {
         if self.in_flight.is_none() && !self.is_idle() {
-            let start = self.tasks.len();
+            let start = self.jobs.len();
             let payloads = self.payloads[start..self.target.min(start + BATCH_SIZE)].to_vec();
             let queue = TaskQueue::new(self.client.clone(), ROOT);
             self.in_flight = Some(tokio::spawn(async move { queue.submit_many(payloads).await }));
