@@ -48,13 +48,13 @@
 //!   hold is lost, work keeps its partition and can write until it returns. A member's calls for
 //!   one partition never overlap. In the end, every partition has an owner, and the shares are even
 //!   if all members ask for that.
-//! - `tasks`: Each task has exactly one znode at every zxid. It ends as one dead letter, or as one
-//!   result committed under its current assignment.
+//! - `task_queue`: Each job has exactly one znode at every zxid. It ends as one dead letter, or as
+//!   one result committed under its current assignment.
 //! - `queue_items`: Each item is enqueued once and delivered to one consumer, even if replies are
 //!   lost or callers stop waiting.
 //! - `exactly_once`: Work done under a claim is committed once, and every attempt to commit
 //!   receives an accurate result.
-//! - `schedules`: The leading master submits exactly one task for each due time.
+//! - `schedules`: The leading master submits exactly one job for each due time.
 //! - `counter`: Each addition is applied once and returns the correct sum.
 //! - `barriers`: A closed barrier blocks its callers. A double barrier cannot be entered until all
 //!   parties have arrived, or left until all of them have left.
@@ -85,27 +85,26 @@
 //! locks, and dead clients must lose their sessions. A server whose sync hangs must not be ready,
 //! and an ensemble whose servers are all ready must survive the loss of its leader.
 //!
-//! In [`Scenario::Workers`], workers crash on certain tasks, hang, fail everything or start late.
-//! `checks/recipes/workers` checks that every healthy task completes, and that no handler starts
-//! more often than `max_attempts`. The run ends early once all tasks have finished.
+//! In [`Scenario::Workers`], workers crash on certain jobs, hang, fail everything or start late.
+//! `checks/recipes/workers` checks that every healthy job completes, and that no handler starts
+//! more often than `max_attempts`. The run ends early once all jobs have finished.
 //!
-//! In [`Scenario::Capacity`], submitters fill a znode quota, a byte quota or the servers. In
-//! some runs, every attempt fails with a large stack trace until the faults end. Every accepted
-//! task must finish, and in a run without faults no attempt may run twice.
+//! In [`Scenario::Capacity`], submitters fill a znode quota, a byte quota or the servers. In some
+//! runs, every attempt fails with a large stack trace until the faults end. Every accepted job must
+//! finish, and in a run without faults no attempt may run twice.
 //!
-//! In [`Scenario::Submits`], distant clients submit tasks that move quickly and are soon deleted,
+//! In [`Scenario::Submits`], distant clients submit jobs that move quickly and are soon deleted,
 //! while replies are late or lost and clocks are stepped. `checks/recipes/submits` checks that no
-//! submission is duplicated or dropped, that a key has one task, and that no task is reported as
+//! submission is duplicated or dropped, that a key has one job, and that no job is reported as
 //! missing while it exists.
 //!
-//! In [`Scenario::Jobs`], tasks have random combinations of inputs, keys, limits, deadlines,
+//! In [`Scenario::Jobs`], jobs have random combinations of inputs, keys, limits, deadlines,
 //! `on_failure` and retention. Operators cancel, retry, replay, forget and purge them while the
-//! masters keep resigning. `checks/recipes/jobs` checks that each task receives the right values,
-//! that no repair repeats finished work, that a key ends with its task's retention, and that no
-//! task is stuck. `checks/recipes/limits` checks that no key exceeds its `max_running` or
-//! `max_starts`.
+//! masters keep resigning. `checks/recipes/jobs` checks that each job receives the right values,
+//! that no repair repeats finished work, that a key ends with its job's retention, and that no job
+//! is stuck. `checks/recipes/limits` checks that no key exceeds its `max_running` or `max_starts`.
 //!
-//! In [`Scenario::Drain`], bursts of short tasks are assigned in shared multis. Cancellations make
+//! In [`Scenario::Drain`], bursts of short jobs are assigned in shared multis. Cancellations make
 //! the server reject some of those, and the workers' connections pause or fail within their events.
 //! Some bursts are large, some workers are on a slow link, and workers stop or crash while their
 //! results wait for a commit. `checks/recipes/drain` checks the order of the assignments, what each

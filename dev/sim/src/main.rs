@@ -147,13 +147,13 @@ fn run_all(config: &RunConfig, seeds: Range<u64>, quiet: bool) -> Result<Report,
 
 fn print_report(arguments: &Arguments, total: &Report, seeds: Range<u64>, elapsed: Duration) {
     let count = seeds.end - seeds.start;
-    let Report { replies, events, entries, faults, crashes, acquired, tasks, .. } = *total;
+    let Report { replies, events, entries, faults, crashes, acquired, jobs, .. } = *total;
     let Report { scheduled, items, additions, passages, trace, .. } = *total;
     if arguments.json {
         let result = json!({
             "violation": null, "seeds": count, "seconds": arguments.seconds,
             "nodes": arguments.nodes, "answers": replies, "events": events, "entries": entries,
-            "faults": faults, "falls": crashes, "scopes": acquired, "tasks": tasks,
+            "faults": faults, "falls": crashes, "scopes": acquired, "tasks": jobs,
             "scheduled": scheduled, "damaged_files": total.damaged_files,
             "items": items, "additions": additions, "passages": passages,
             "took_ms": elapsed.as_millis() as u64, "trace": format!("{trace:016x}"),
@@ -169,9 +169,9 @@ fn print_report(arguments: &Arguments, total: &Report, seeds: Range<u64>, elapse
     if total.damaged_files > 0 {
         println!("{} files damaged or deleted", total.damaged_files);
     }
-    if acquired + tasks > 0 {
+    if acquired + jobs > 0 {
         println!(
-            "{acquired} resources acquired, {tasks} tasks finished, {scheduled} tasks submitted \
+            "{acquired} resources acquired, {jobs} jobs finished, {scheduled} jobs submitted \
              by schedules, {items} queue items consumed, {additions} counter additions, \
              {passages} barriers passed"
         );

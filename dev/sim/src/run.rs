@@ -41,15 +41,15 @@ pub enum Scenario {
     Damage,
     /// Clients write steadily and hold locks while disks pause, hang, slow down or are replaced
     Failover,
-    /// Workers crash on certain tasks, hang, fail everything or start late
+    /// Workers crash on certain jobs, hang, fail everything or start late
     Workers,
-    /// Tasks arrive faster than a quota or the servers have room for them
+    /// Jobs arrive faster than a quota or the servers have room for them
     Capacity,
-    /// Distant clients submit tasks with and without keys, and their replies are late or lost
+    /// Distant clients submit jobs with and without keys, and their replies are late or lost
     Submits,
-    /// Tasks combine all options while operators repair them and masters keep changing
+    /// Jobs combine all options while operators repair them and masters keep changing
     Jobs,
-    /// Bursts of short tasks are assigned in batches, which are rejected or arrive in parts
+    /// Bursts of short jobs are assigned in batches, which are rejected or arrive in parts
     Drain,
 }
 
@@ -62,14 +62,14 @@ impl Scenario {
             Scenario::Recipes | Scenario::Lifecycle | Scenario::Recovery | Scenario::Damage => {
                 25_000
             }
-            // Each crash delays a task by a session timeout. Most runs end much sooner.
+            // Each crash delays a job by a session timeout. Most runs end much sooner.
             _ => 90_000,
         }
     }
 
     fn min_duration_ms(self) -> u64 {
         match self {
-            // A low-priority task needs extra time, since urgent tasks keep overtaking it.
+            // A low-priority job needs extra time, since urgent jobs keep overtaking it.
             Scenario::Recipes => 40_000,
             // A dead client's session must have time to become overdue.
             Scenario::Failover => 60_000,
@@ -194,11 +194,11 @@ pub struct Report {
     pub damaged_files: u64,
     /// The number of times a lock, lease, leadership, name or partition was acquired.
     pub acquired: u64,
-    /// The number of finished tasks.
-    pub tasks: u64,
+    /// The number of finished jobs.
+    pub jobs: u64,
     /// The number of submissions that were refused for lack of room.
     pub refusals: u64,
-    /// The number of tasks submitted by schedules.
+    /// The number of jobs submitted by schedules.
     pub scheduled: u64,
     /// The number of items consumed from plain, priority and locking queues.
     pub items: u64,
@@ -221,7 +221,7 @@ impl Report {
         self.crashes += other.crashes;
         self.damaged_files += other.damaged_files;
         self.acquired += other.acquired;
-        self.tasks += other.tasks;
+        self.jobs += other.jobs;
         self.refusals += other.refusals;
         self.scheduled += other.scheduled;
         self.items += other.items;
@@ -283,10 +283,10 @@ pub fn run_with(config: &RunConfig, schedule: &[ScheduledFault]) -> Result<Repor
         crashes: simulation.crashes(),
         damaged_files: simulation.damaged_files,
         acquired: checks.recipes.exclusion.acquired,
-        tasks: checks.recipes.tasks.finished()
+        jobs: checks.recipes.task_queue.finished()
             + checks.recipes.submits.finished()
             + checks.recipes.jobs.finished(),
-        refusals: checks.recipes.tasks.refusals,
+        refusals: checks.recipes.task_queue.refusals,
         scheduled: checks.recipes.schedules.submitted,
         items: checks.recipes.items.consumed(),
         additions: checks.recipes.additions.len(),

@@ -217,8 +217,8 @@ impl Simulation {
         self.check_end(progress)
     }
 
-    /// Returns `true` if the scenario only runs tasks and all of them have finished, so that the
-    /// run can end early. This is checked once per second.
+    /// Returns `true` if the scenario only runs jobs and all of them have finished, so that the run
+    /// can end early. This is checked once per second.
     fn are_workers_idle(&self) -> bool {
         matches!(
             self.config.scenario,
@@ -230,7 +230,7 @@ impl Simulation {
         ) && self.now_ms.is_multiple_of(1000)
             && self.recorder.with(|checks| {
                 checks.recipes.waiting.values().all(|count| *count == 0)
-                    && checks.recipes.tasks.check_end().is_ok()
+                    && checks.recipes.task_queue.check_end().is_ok()
                     && checks.recipes.submits.check_end().is_ok()
                     && checks.recipes.jobs.check_end().is_ok()
             })
@@ -276,7 +276,7 @@ impl Simulation {
                 Scenario::Jobs => checks.recipes.jobs.check_end(),
                 Scenario::Recipes => checks.recipes.check_end(self.config.closing_ms()),
                 Scenario::Workers | Scenario::Capacity | Scenario::Drain => {
-                    checks.recipes.tasks.check_end()
+                    checks.recipes.task_queue.check_end()
                 }
             }
         })?;

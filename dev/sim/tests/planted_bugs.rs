@@ -115,7 +115,7 @@ fn planted_provide_bugs_are_caught() {
 
 #[test]
 fn planted_worker_bugs_are_caught() {
-    assert_caught(WORKERS, 200, "retry-together", "a healthy task became the dead letter");
+    assert_caught(WORKERS, 200, "retry-together", "a healthy job became the dead letter");
     assert_caught(WORKERS, 200, "ignore-start-record", "and max_attempts is");
     assert_caught_by(WORKERS, 14..200, "repeat-ordinary", "started 3 times");
     assert_caught(WORKERS, 200, "ordinary-only-attempt", "2 times, and max_attempts is 1");
@@ -152,7 +152,7 @@ fn planted_submission_bugs_are_caught() {
 fn planted_capacity_bugs_are_caught() {
     assert_caught(CAPACITY, 200, "fill-quota", "never finished");
     assert_caught(CAPACITY, 200, "hide-ended-attempt", "ran again");
-    // These are the seeds in which tasks fail with large stack traces.
+    // These are the seeds in which jobs fail with large stack traces.
     assert_caught_by(CAPACITY, (2..200).step_by(5), "keep-whole-failure", "never finished");
 }
 

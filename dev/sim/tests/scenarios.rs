@@ -54,7 +54,7 @@ fn healthy_majority_keeps_serving_on_unequal_disks() {
 fn recipes_keep_their_guarantees_under_faults() {
     let report = assert_passes(RECIPES, 2);
     assert!(report.acquired > 50, "{report:?}");
-    assert!(report.tasks > 200, "{report:?}");
+    assert!(report.jobs > 200, "{report:?}");
     assert!(report.scheduled > 100, "{report:?}");
     assert!(report.items > 40, "{report:?}");
     assert!(report.additions > 60, "{report:?}");
@@ -62,35 +62,35 @@ fn recipes_keep_their_guarantees_under_faults() {
 }
 
 #[test]
-fn healthy_tasks_survive_misbehaving_workers() {
+fn healthy_jobs_survive_misbehaving_workers() {
     let report = assert_passes(WORKERS, 2);
-    assert!(report.tasks > 30, "{report:?}");
+    assert!(report.jobs > 30, "{report:?}");
 }
 
 #[test]
 fn late_and_lost_replies_neither_duplicate_nor_drop_a_submission() {
     let report = assert_passes(SUBMITS, 2);
-    assert!(report.tasks > 200 && report.faults > 20, "{report:?}");
+    assert!(report.jobs > 200 && report.faults > 20, "{report:?}");
 }
 
 #[test]
-fn accepted_tasks_finish_at_a_quota_and_on_full_servers() {
+fn accepted_jobs_finish_at_a_quota_and_on_full_servers() {
     for seed in 0..3 {
         let report = run(&RunConfig { seed, ..CAPACITY }).unwrap_or_else(|it| panic!("{it}"));
-        assert!(report.tasks > 30 && report.refusals > 10, "{report:?}");
+        assert!(report.jobs > 30 && report.refusals > 10, "{report:?}");
     }
 }
 
 #[test]
-fn tasks_with_all_options_finish_while_operators_repair_them() {
+fn jobs_with_all_options_finish_while_operators_repair_them() {
     let report = assert_passes(JOBS, 3);
-    assert!(report.tasks > 300 && report.faults > 0, "{report:?}");
+    assert!(report.jobs > 300 && report.faults > 0, "{report:?}");
 }
 
 #[test]
 fn bursts_drain_although_their_multis_are_rejected_or_torn() {
     let report = assert_passes(DRAIN, 2);
-    assert!(report.tasks > 300 && report.faults > 0, "{report:?}");
+    assert!(report.jobs > 300 && report.faults > 0, "{report:?}");
 }
 
 #[test]

@@ -1,7 +1,7 @@
-//! Payloads that carry serial numbers, which let the checks identify writes, tasks and queue items
+//! Payloads that carry serial numbers, which let the checks identify writes, jobs and queue items
 //! in the log.
 
-/// A number that uniquely identifies a write, task, queue item or counter addition within a run.
+/// A number that uniquely identifies a write, job, queue item or counter addition within a run.
 pub(crate) type Serial = u64;
 
 const BYTES: usize = 8;
@@ -13,7 +13,7 @@ pub(crate) fn with_serial(serial: Serial, size: usize, fill: u8) -> Vec<u8> {
     data
 }
 
-/// Encodes the result of a task. The result contains the task's serial number, followed by the
+/// Encodes the result of a job. The result contains the job's serial number, followed by the
 /// fencing token of the worker's assignment.
 pub(crate) fn encode_result(serial: Serial, token: i64) -> Vec<u8> {
     [serial.to_be_bytes(), token.to_be_bytes()].concat()

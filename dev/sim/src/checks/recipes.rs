@@ -21,7 +21,7 @@ mod queue_items;
 pub(crate) mod schedules;
 pub(crate) mod shards;
 pub(crate) mod submits;
-pub(crate) mod tasks;
+pub(crate) mod task_queue;
 pub(crate) mod workers;
 
 use std::collections::BTreeMap;
@@ -42,7 +42,7 @@ use queue_items::QueueItems;
 use schedules::{SCHEDULED, Schedules};
 use shards::ShardChecks;
 use submits::SubmitChecks;
-use tasks::Tasks;
+use task_queue::TaskQueueChecks;
 use workers::WorkerChecks;
 
 use crate::checks::payload::last_u64;
@@ -85,7 +85,7 @@ pub(crate) struct RecipeChecks {
     pub(crate) exclusion: Exclusion,
     pub(crate) partitions: Partitions,
     pub(crate) shards: ShardChecks,
-    pub(crate) tasks: Tasks,
+    pub(crate) task_queue: TaskQueueChecks,
     pub(crate) submits: SubmitChecks,
     pub(crate) items: QueueItems,
     pub(crate) additions: Additions,
@@ -150,7 +150,7 @@ impl RecipeChecks {
         self.schedules.on_change(entry, &applied.events, self.leader(SCHEDULED), state)?;
         self.deployments.on_change(&applied.events, entry.time_ms, state)?;
         self.jobs.on_change(&applied.events, (applied.zxid, entry.time_ms), state)?;
-        self.tasks.on_change(&applied.events, applied.zxid, state)
+        self.task_queue.on_change(&applied.events, applied.zxid, state)
     }
 
     /// Records that `session` is about to delete the claim at `path`, as an operator would.
@@ -198,7 +198,7 @@ impl RecipeChecks {
     /// Checks the final state after all recipes have been closed. `closing_ms` is the time at which
     /// the clients started closing them.
     pub(crate) fn check_end(&self, closing_ms: u64) -> Result<(), String> {
-        self.tasks.check_end()?;
+        self.task_queue.check_end()?;
         self.items.check_end()?;
         if let Some((awaited, count)) = self.waiting.iter().find(|(_, count)| **count > 0) {
             return Err(format!("{count} callers are still waiting for {awaited}"));

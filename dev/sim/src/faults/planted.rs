@@ -21,7 +21,7 @@ enum Planted {
     Submits(&'static str),
     /// A failpoint in `core/recipes` that only affects a full queue.
     Capacity(&'static str),
-    /// A failpoint in `core/recipes` that only affects tasks with limits, links or retries.
+    /// A failpoint in `core/recipes` that only affects jobs with limits, links or retries.
     Jobs(&'static str),
     /// A failpoint in `core/recipes` that only affects assignments that share a multi.
     Drain(&'static str),
@@ -238,12 +238,12 @@ impl Bug {
         (
             "schedule-without-version",
             recipes("schedule-without-version"),
-            "a due task is submitted even if its schedule has changed since it was read",
+            "a due job is submitted even if its schedule has changed since it was read",
         ),
         (
             "schedule-without-lead",
             recipes("schedule-without-lead"),
-            "a master submits a due task without checking that it is still the leader",
+            "a master submits a due job without checking that it is still the leader",
         ),
         (
             "release-running-item",
@@ -268,22 +268,22 @@ impl Bug {
         (
             "retry-together",
             workers("retry-together"),
-            "a master retries the tasks of a crashed worker next to each other",
+            "a master retries the jobs of a crashed worker next to each other",
         ),
         (
             "ignore-start-record",
             workers("ignore-start-record"),
-            "a master reclaims a started task without counting the attempt",
+            "a master reclaims a started job without counting the attempt",
         ),
         (
             "repeat-ordinary",
             workers("repeat-ordinary"),
-            "a task runs before its start is recorded again after its worker has vanished",
+            "a job runs before its start is recorded again after its worker has vanished",
         ),
         (
             "ordinary-only-attempt",
             workers("ordinary-only-attempt"),
-            "a task with one attempt runs before its start is recorded",
+            "a job with one attempt runs before its start is recorded",
         ),
         (
             "withdraw-ordinary",
@@ -303,12 +303,12 @@ impl Bug {
         (
             "free-revoked-slot",
             workers("free-revoked-slot"),
-            "a worker frees the slot of a revoked task while its handler is still running",
+            "a worker frees the slot of a revoked job while its handler is still running",
         ),
         (
             "forget-running-tasks",
             jobs("forget-running-tasks"),
-            "a new master does not count the running tasks of a limit key",
+            "a new master does not count the running jobs of a limit key",
         ),
         (
             "forget-recent-starts",
@@ -318,17 +318,17 @@ impl Bug {
         (
             "hide-revoked-handlers",
             jobs("hide-revoked-handlers"),
-            "a worker does not report that the handler of a revoked task is still running",
+            "a worker does not report that the handler of a revoked job is still running",
         ),
         (
             "resend-unproven",
             Bug(Planted::Submits("resend-unproven")),
-            "a submitter sends a task again because it cannot find it after a lost reply",
+            "a submitter sends a job again because it cannot find it after a lost reply",
         ),
         (
             "trust-dangling-key",
             Bug(Planted::Submits("trust-dangling-key")),
-            "a key whose task has been deleted blocks all later submissions",
+            "a key whose job has been deleted blocks all later submissions",
         ),
         (
             "unguarded-key",
@@ -353,7 +353,7 @@ impl Bug {
         (
             "fill-quota",
             Bug(Planted::Capacity("fill-quota")),
-            "submitters use the part of a quota that accepted tasks need",
+            "submitters use the part of a quota that accepted jobs need",
         ),
         (
             "hide-ended-attempt",
@@ -368,7 +368,7 @@ impl Bug {
         (
             "ignore-inputs",
             jobs("ignore-inputs"),
-            "the master assigns a task without waiting for its inputs",
+            "the master assigns a job without waiting for its inputs",
         ),
         (
             "ignore-failed-input",
@@ -383,17 +383,17 @@ impl Bug {
         (
             "ignore-pins",
             jobs("ignore-pins"),
-            "retention deletes a result that an unfinished task needs",
+            "retention deletes a result that an unfinished job needs",
         ),
         (
             "retry-alone",
             jobs("retry-alone"),
-            "a retry does not revive the tasks that failed because of its task",
+            "a retry does not revive the jobs that failed because of its job",
         ),
         (
             "skip-failure-task",
             jobs("skip-failure-task"),
-            "a dead letter is created without its on_failure task",
+            "a dead letter is created without its on_failure job",
         ),
         (
             "rerun-returned-handler",
@@ -413,7 +413,7 @@ impl Bug {
         (
             "retry-without-causes",
             jobs("retry-without-causes"),
-            "a retry leaves out the inputs that have made its task fail",
+            "a retry leaves out the inputs that have made its job fail",
         ),
         (
             "revive-cancelled",
@@ -423,28 +423,28 @@ impl Bug {
         (
             "drop-inputs-of-failed",
             jobs("drop-inputs-of-failed"),
-            "retention deletes the inputs of a failed task",
+            "retention deletes the inputs of a failed job",
         ),
         (
             "retry-ignores-key",
             jobs("retry-ignores-key"),
-            "a retry revives a task beside another one with its key",
+            "a retry revives a job beside another one with its key",
         ),
         (
             "retry-ignores-overlap",
             jobs("retry-ignores-overlap"),
-            "a retry revives a task beside another run of its schedule",
+            "a retry revives a job beside another run of its schedule",
         ),
         (
             "forget-function-controls",
             jobs("forget-function-controls"),
             "a new master ignores the pause and the limit of a function",
         ),
-        ("retry-drops-limit", jobs("retry-drops-limit"), "a retry drops the limit of its task"),
+        ("retry-drops-limit", jobs("retry-drops-limit"), "a retry drops the limit of its job"),
         (
             "hide-cancelled-handlers",
             jobs("hide-cancelled-handlers"),
-            "a retried task starts while its cancelled handler is running",
+            "a retried job starts while its cancelled handler is running",
         ),
         (
             "after-needs-result",
@@ -454,7 +454,7 @@ impl Bug {
         (
             "skip-discards",
             jobs("skip-discards"),
-            "a deleted task counts as done although it never succeeded",
+            "a deleted job counts as done although it never succeeded",
         ),
         ("unordered-keys", jobs("unordered-keys"), "submits with one key overtake each other"),
         (
@@ -475,12 +475,12 @@ impl Bug {
         (
             "keep-spared-key",
             jobs("keep-spared-key"),
-            "retention keeps the key of a result that another task needs",
+            "retention keeps the key of a result that another job needs",
         ),
         (
             "restart-replaced",
             jobs("restart-replaced"),
-            "a task starts again although a later one has replaced it",
+            "a job starts again although a later one has replaced it",
         ),
         (
             "declare-only-at-start",

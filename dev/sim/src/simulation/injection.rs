@@ -281,7 +281,7 @@ impl Simulation {
         server.next_start = Some((now_ms + down_ms, kind));
     }
 
-    /// Kills and replaces the processes that a task has crashed.
+    /// Kills and replaces the processes that a job has crashed.
     pub(super) fn kill_crashed_workers(&mut self) {
         for host in self.recorder.with(|checks| std::mem::take(&mut checks.recipes.workers.crashed))
         {

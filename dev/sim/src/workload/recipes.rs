@@ -17,7 +17,7 @@ mod relay;
 mod schedules;
 mod shards;
 pub(crate) mod submits;
-mod tasks;
+mod task_queue;
 pub(crate) mod unreliable;
 
 use std::sync::Arc;
@@ -40,7 +40,7 @@ use crate::{Bug, Random};
 
 /// The root of the task queue that is managed by a master.
 const QUEUE: &str = "/q";
-/// The root of the task queue whose tasks are claimed directly, without a master.
+/// The root of the task queue whose jobs are claimed directly, without a master.
 const CLAIMS: &str = "/claims";
 /// The path of the heartbeat znode. Clients write to this znode until the run ends, to show that
 /// writes still make progress.
@@ -74,7 +74,7 @@ struct User {
     phase: CurrentPhase,
     /// The number of the client. A replacement for a killed client has the same number.
     number: u64,
-    /// The last serial number assigned to a write, task, item or addition. Bits 24 to 31 identify
+    /// The last serial number assigned to a write, job, item or addition. Bits 24 to 31 identify
     /// the user, and the bits above them identify the host.
     serial: Serial,
     host: Host,
@@ -104,18 +104,22 @@ pub(crate) async fn run(
     for _ in 0..2 {
         tokio::spawn(locks::contend(user()));
     }
-    tokio::spawn(tasks::submit(user(), if number % 2 == 0 { QUEUE } else { CLAIMS }));
-    if number < 2 && first.now_ms() < tasks::STARVE_UNTIL_MS && random.one_in(2) {
-        tokio::spawn(tasks::starve(user(), if number == 0 { QUEUE } else { CLAIMS }));
+    tokio::spawn(task_queue::submit(user(), if number % 2 == 0 { QUEUE } else { CLAIMS }));
+    if number < 2 && first.now_ms() < task_queue::STARVE_UNTIL_MS && random.one_in(2) {
+        tokio::spawn(task_queue::starve(user(), if number == 0 { QUEUE } else { CLAIMS }));
     }
     if number < 2 {
-        tokio::spawn(tasks::run_master(user(), QUEUE, MasterOptions::new(format!("m{number}"))));
+        tokio::spawn(task_queue::run_master(
+            user(),
+            QUEUE,
+            MasterOptions::new(format!("m{number}")),
+        ));
     }
     if number != 1 {
-        tokio::spawn(tasks::run_worker(user()));
+        tokio::spawn(task_queue::run_worker(user()));
     }
     if number != 2 {
-        tokio::spawn(tasks::run_claimers(user()));
+        tokio::spawn(task_queue::run_claimers(user()));
     }
     tokio::spawn(partitions::join(user(), run_seed));
     tokio::spawn(barriers::enter_and_leave(user()));
@@ -129,7 +133,7 @@ pub(crate) async fn run(
     }
     if number < 3 {
         let options = MasterOptions::new(format!("s{number}"));
-        tokio::spawn(tasks::run_master(user(), SCHEDULED, options));
+        tokio::spawn(task_queue::run_master(user(), SCHEDULED, options));
     } else {
         tokio::spawn(schedules::change(user()));
     }

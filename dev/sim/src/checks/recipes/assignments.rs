@@ -9,7 +9,7 @@ use super::drain::DRAIN;
 use super::jobs::JOBS;
 use super::workers::UNRELIABLE;
 
-/// The fencing token and the task of an assignment. The assignments of one multi share a token.
+/// The fencing token and the job of an assignment. The assignments of one multi share a token.
 pub(crate) type AssignmentId = (i64, String);
 
 /// Returns the header of the record at `path`, or `None` if there is no such record.
@@ -29,7 +29,7 @@ pub(super) enum EndCause {
     Cancellation,
     TimeLimit,
     Purge,
-    /// The task has an outcome or has returned to the queue for any other reason.
+    /// The job has an outcome or has returned to the queue for any other reason.
     Other,
 }
 
@@ -39,7 +39,7 @@ pub(super) struct End {
     pub(super) cause: EndCause,
     /// The time of the log entry, in milliseconds since the Unix epoch.
     pub(super) at_ms: i64,
-    /// Whether the task has returned to the queue without an operator's help.
+    /// Whether the job has returned to the queue without an operator's help.
     pub(super) is_requeued: bool,
     /// Whether the worker's registration had been deleted before.
     pub(super) is_reclaimed: bool,
@@ -66,7 +66,7 @@ struct Departures {
 #[derive(Default)]
 pub(crate) struct Assignments {
     all: BTreeMap<AssignmentId, Assignment>,
-    /// The fencing token of each task that is assigned.
+    /// The fencing token of each job that is assigned.
     tokens: BTreeMap<String, i64>,
     departures: BTreeMap<String, Departures>,
     /// The times at which a master left the election.
@@ -78,9 +78,9 @@ impl Assignments {
         self.all.get(id)
     }
 
-    /// Returns the fencing token and the end of each assignment of `task` that has ended.
-    pub(super) fn ends_of(&self, task: &str) -> impl Iterator<Item = (i64, End)> {
-        let own = self.all.iter().filter(move |((_, other), _)| other == task);
+    /// Returns the fencing token and the end of each assignment of `job` that has ended.
+    pub(super) fn ends_of(&self, job: &str) -> impl Iterator<Item = (i64, End)> {
+        let own = self.all.iter().filter(move |((_, other), _)| other == job);
         own.filter_map(|((token, _), assignment)| Some((*token, assignment.end?)))
     }
 
@@ -112,14 +112,14 @@ impl Assignments {
                 continue;
             };
             match (&rest.split('/').collect::<Vec<_>>()[1..], event.kind) {
-                (&["assign", worker, task], Created | DataChanged) => {
+                (&["assign", worker, job], Created | DataChanged) => {
                     let Some(head) = read_head(state, &event.path) else { continue };
-                    let token = *self.tokens.entry(task.to_owned()).or_insert(applied.zxid);
+                    let token = *self.tokens.entry(job.to_owned()).or_insert(applied.zxid);
                     let (worker, written_ms) = (worker.to_owned(), entry.time_ms);
                     let assignment = Assignment { worker, head, written_ms, end: None };
-                    self.all.insert((token, task.to_owned()), assignment);
+                    self.all.insert((token, job.to_owned()), assignment);
                 }
-                (&["assign", _, task], Deleted) => self.end(root, task, entry.time_ms, state),
+                (&["assign", _, job], Deleted) => self.end(root, job, entry.time_ms, state),
                 (&["workers", worker], Deleted) => {
                     let departures = self.departures.entry(worker.to_owned()).or_default();
                     departures.by_any_cause = applied.zxid;
@@ -133,14 +133,14 @@ impl Assignments {
         }
     }
 
-    fn end(&mut self, root: &str, task: &str, at_ms: i64, state: &StateMachine) {
-        let Some((task, token)) = self.tokens.remove_entry(task) else { return };
+    fn end(&mut self, root: &str, job: &str, at_ms: i64, state: &StateMachine) {
+        let Some((job, token)) = self.tokens.remove_entry(job) else { return };
         let [waiting, dead, done] = ["tasks", "dead", "results"]
-            .map(|parent| read_head(state, &format!("{root}/{parent}/{task}")));
-        let id = (token, task);
+            .map(|parent| read_head(state, &format!("{root}/{parent}/{job}")));
+        let id = (token, job);
         let is_reclaimed = self.has_worker_left(&id);
         let Some(Assignment { head, end, .. }) = self.all.get_mut(&id) else { return };
-        // A task that has not used an attempt still names the cause of its previous failure.
+        // A job that has not used an attempt still names the cause of its previous failure.
         let failed = waiting.as_ref().filter(|it| it["attempt"] != head["attempt"]);
         let cause = failed.map(|it| &it["last"]).or(dead.as_ref()).map(|it| &it["cause"]);
         let cause = match cause.and_then(Value::as_str) {

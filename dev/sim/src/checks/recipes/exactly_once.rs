@@ -1,4 +1,4 @@
-//! Checks the commits of claimed tasks and queue items.
+//! Checks the commits of claimed jobs and queue items.
 //!
 //! The work must be committed exactly once, by the current holder of the claim. Every attempt to
 //! commit must receive an accurate result.
@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use pinfold_client::Error;
 
-/// The commits of tasks or queue items, each with the fencing token of the claim that it used.
+/// The commits of jobs or queue items, each with the fencing token of the claim that it used.
 #[derive(Default)]
 pub(crate) struct ExactlyOnce {
     committed: BTreeMap<String, i64>,

@@ -1,12 +1,12 @@
 //! Checks the pause and the limit that operators set for the function [`HOOK`].
 //!
-//! - No task is assigned during a pause.
+//! - No job is assigned during a pause.
 //! - After an assignment, the function has at most `max_running` assignments.
 //! - In any interval of the period, the log records at most `max_starts` starts.
 //!
 //! An assignment may already be in flight when a setting changes. A setting therefore binds the
-//! tasks that have entered the queue since. It binds all other tasks [`IN_FLIGHT_MS`] after the
-//! same session has assigned such a task of any function, which proves that it has seen the change.
+//! jobs that have entered the queue since. It binds all other jobs [`IN_FLIGHT_MS`] after the same
+//! session has assigned such a job of any function, which proves that it has seen the change.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,7 @@ struct Assignment {
 struct Setting<T> {
     value: T,
     zxid: i64,
-    /// The time at which each session first assigned a task that is newer than the setting.
+    /// The time at which each session first assigned a job that is newer than the setting.
     seen_ms: BTreeMap<i64, i64>,
 }
 
@@ -47,7 +47,7 @@ impl<T: Copy> Setting<T> {
         Setting { value, zxid, seen_ms: BTreeMap::new() }
     }
 
-    /// Notes that `entry` assigns a task that entered the queue at the zxid `entered`. Returns the
+    /// Notes that `entry` assigns a job that entered the queue at the zxid `entered`. Returns the
     /// value if it binds that assignment.
     fn bind(&mut self, entry: &Entry, entered: i64) -> Option<T> {
         if entered > self.zxid {
@@ -63,9 +63,9 @@ impl<T: Copy> Setting<T> {
 pub(crate) struct FunctionChecks {
     pause: Option<Setting<()>>,
     limit: Option<Setting<TaskLimit>>,
-    /// The zxid at which each task last entered the queue.
+    /// The zxid at which each job last entered the queue.
     entered: BTreeMap<String, i64>,
-    /// The existing assignments, keyed by worker and task.
+    /// The existing assignments, keyed by worker and job.
     assignments: BTreeMap<(String, String), Assignment>,
     /// The starts under the current limit.
     starts: Starts,
@@ -75,7 +75,7 @@ pub(crate) struct FunctionChecks {
 
 impl FunctionChecks {
     /// Returns the `max_running` that has applied to an assignment, or 0 if none has. Returns
-    /// `None` for a task of another function.
+    /// `None` for a job of another function.
     pub(super) fn max_running_of(&self, id: &AssignmentId) -> Option<u32> {
         self.max_running.get(id).copied()
     }
@@ -100,23 +100,20 @@ impl FunctionChecks {
                 self.assignments.values_mut().for_each(|it| it.is_counted = false);
                 self.starts = Starts::default();
             }
-            (["tasks", task], Created) => _ = self.entered.insert((*task).to_owned(), zxid),
-            (&["assign", worker, task], Created) => {
-                let entered = self.entered.get(task).copied().unwrap_or(0);
+            (["tasks", job], Created) => _ = self.entered.insert((*job).to_owned(), zxid),
+            (&["assign", worker, job], Created) => {
+                let entered = self.entered.get(job).copied().unwrap_or(0);
                 let pause = self.pause.as_mut().and_then(|it| it.bind(entry, entered));
                 let limit = self.limit.as_mut().and_then(|it| it.bind(entry, entered));
                 if head().is_some_and(|head| is_hook(&head)) {
-                    verify!(
-                        pause.is_none(),
-                        "{task} was assigned although its function is paused"
-                    )?;
-                    return self.on_assigned((worker, task), zxid, limit.unwrap_or_default());
+                    verify!(pause.is_none(), "{job} was assigned although its function is paused")?;
+                    return self.on_assigned((worker, job), zxid, limit.unwrap_or_default());
                 }
             }
-            (["assign", worker, task], Deleted) => {
-                let ended = self.assignments.remove(&((*worker).to_owned(), (*task).to_owned()));
+            (["assign", worker, job], Deleted) => {
+                let ended = self.assignments.remove(&((*worker).to_owned(), (*job).to_owned()));
                 if ended.is_some_and(|it| it.is_counted && it.is_started) {
-                    self.starts.on_unassigned(task, state);
+                    self.starts.on_unassigned(job, state);
                 }
             }
             (["assign", worker], DataChanged) => {
@@ -132,17 +129,17 @@ impl FunctionChecks {
     /// Adds an assignment of the function, and checks it against the limit that binds it.
     fn on_assigned(
         &mut self,
-        (worker, task): (&str, &str),
+        (worker, job): (&str, &str),
         czxid: i64,
         TaskLimit { max_running, max_starts, .. }: TaskLimit,
     ) -> Result<(), String> {
         let assignment = Assignment { czxid, is_counted: max_starts > 0, is_started: false };
-        self.assignments.insert((worker.to_owned(), task.to_owned()), assignment);
-        self.max_running.insert((czxid, task.to_owned()), max_running);
+        self.assignments.insert((worker.to_owned(), job.to_owned()), assignment);
+        self.max_running.insert((czxid, job.to_owned()), max_running);
         let assigned = self.assignments.len();
         verify!(
             max_running == 0 || assigned <= max_running as usize,
-            "{task} was assigned although its function has {assigned} assignments with it, and \
+            "{job} was assigned although its function has {assigned} assignments with it, and \
              max_running is {max_running}"
         )
     }
@@ -150,13 +147,13 @@ impl FunctionChecks {
     fn on_starts(&mut self, worker: &str, record: &StartRecord, now_ms: i64) -> Result<(), String> {
         let Some(limit) = &self.limit else { return Ok(()) };
         let TaskLimit { max_starts, period_ms, .. } = limit.value;
-        for ((holder, task), assignment) in &mut self.assignments {
+        for ((holder, job), assignment) in &mut self.assignments {
             if holder == worker
-                && record.covers(task, assignment.czxid)
+                && record.covers(job, assignment.czxid)
                 && !std::mem::replace(&mut assignment.is_started, true)
                 && assignment.is_counted
             {
-                self.starts.add((task, now_ms), (HOOK, max_starts, period_ms))?;
+                self.starts.add((job, now_ms), (HOOK, max_starts, period_ms))?;
             }
         }
         Ok(())

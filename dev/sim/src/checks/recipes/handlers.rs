@@ -2,7 +2,7 @@
 //!
 //! A handler must not start beside another handler of its job, of its `key_until=finished` key, of
 //! its debounce, or of its schedule. An `on_failure` job must not start beside the handler that has
-//! failed. `max_running` and a worker's capacity count handlers. No task returns to the queue while
+//! failed. `max_running` and a worker's capacity count handlers. No job returns to the queue while
 //! its handler runs. The handler of a job with one attempt is called once, unless it gives the job
 //! back. After a time limit, the retry waits for a lingering handler for up to 30 s.
 
@@ -15,7 +15,7 @@ use super::jobs::{EDITED, Lineage, is_scheduled};
 use super::limits::{KEYS, key_of};
 use crate::world::network::HostId;
 
-/// The time within which a worker reports the handler of a revoked task, in milliseconds.
+/// The time within which a worker reports the handler of a revoked job, in milliseconds.
 const REPORT_MS: i64 = 1_000;
 
 /// The time for which a retry waits for a handler that its worker lists, in milliseconds.
@@ -24,7 +24,7 @@ const LINGERING_MS: i64 = 30_000;
 /// The way in which a process runs its handlers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum HostKind {
-    /// It claims its tasks from a queue without a master.
+    /// It claims its jobs from a queue without a master.
     Claimer,
     /// It runs a `Worker` without an App.
     Plain,
@@ -64,8 +64,8 @@ enum Rule {
 struct Running {
     handler: Handler,
     lineage: Lineage,
-    /// The `max_running` of the task's function at its assignment, or 0 if it had none. It is
-    /// `None` for the functions that no operator limits.
+    /// The `max_running` of the job's function at its assignment, or 0 if it had none. It is `None`
+    /// for the functions that no operator limits.
     function_limit: Option<u32>,
 }
 
@@ -73,7 +73,7 @@ struct Running {
 #[derive(Default)]
 pub(crate) struct HandlerChecks {
     running: BTreeMap<AssignmentId, Running>,
-    /// The fencing token with which the handler of each task was last called.
+    /// The fencing token with which the handler of each job was last called.
     last_calls: BTreeMap<String, i64>,
     has_seen_fault: bool,
 }
@@ -92,19 +92,19 @@ impl HandlerChecks {
         self.running.remove(id);
     }
 
-    /// Notes that a handler has ended in a way that returns its task to the queue.
-    pub(crate) fn on_given_back(&mut self, task: &str) {
-        self.last_calls.remove(task);
+    /// Notes that a handler has ended in a way that returns its job to the queue.
+    pub(crate) fn on_given_back(&mut self, job: &str) {
+        self.last_calls.remove(job);
     }
 
-    /// Records the call of a handler, and checks that it does not repeat a task's only attempt.
+    /// Records the call of a handler, and checks that it does not repeat a job's only attempt.
     fn check_single_attempt(&mut self, id: &AssignmentId, log: &Assignments) -> Result<(), String> {
-        let (token, task) = id;
-        let earlier = self.last_calls.insert(task.clone(), *token);
-        let earlier = earlier.and_then(|token| log.get(&(token, task.clone())));
+        let (token, job) = id;
+        let earlier = self.last_calls.insert(job.clone(), *token);
+        let earlier = earlier.and_then(|token| log.get(&(token, job.clone())));
         let is_repeated =
             |it: &Assignment| it.head["max"] == 1 && it.end.is_some_and(|end| end.is_requeued);
-        verify!(!earlier.is_some_and(is_repeated), "the only attempt of {task} has started again")
+        verify!(!earlier.is_some_and(is_repeated), "the only attempt of {job} has started again")
     }
 
     /// Adds a handler, and compares it with the others.
@@ -114,11 +114,11 @@ impl HandlerChecks {
         (handler, lineage, function_limit): (Handler, Lineage, Option<u32>),
         (log, now_ms): (&Assignments, u64),
     ) -> Result<(), String> {
-        let (task, Handler { host, capacity, .. }) = (&id.1, handler);
+        let (job, Handler { host, capacity, .. }) = (&id.1, handler);
         let Assignment { head, written_ms, .. } =
-            log.get(id).ok_or(format!("{task} runs unassigned"))?;
+            log.get(id).ok_or(format!("{job} runs unassigned"))?;
         let earlier = self.running.insert(id.clone(), Running { handler, lineage, function_limit });
-        verify!(earlier.is_none(), "one assignment of {task} has two handlers")?;
+        verify!(earlier.is_none(), "one assignment of {job} has two handlers")?;
         self.check_single_attempt(id, log)?;
         let on_host = self.running.values().filter(|it| it.handler.host == host).count();
         verify!(
@@ -126,7 +126,7 @@ impl HandlerChecks {
             "the worker on host {host} runs {on_host} handlers, but its capacity is {capacity}"
         )?;
 
-        let Lineage { job, failed } = &self.running[id].lineage;
+        let Lineage { job: first_name, failed } = &self.running[id].lineage;
         let key = head["key"]
             .as_str()
             .filter(|key| key.starts_with("finished") || key.starts_with(EDITED));
@@ -134,15 +134,15 @@ impl HandlerChecks {
         let rivals = |rule| {
             let is_rival = |other: &AssignmentId, running: &Running, other_head: &Value| match rule
             {
-                Rule::Job => running.lineage.job == *job,
+                Rule::Job => running.lineage.job == *first_name,
                 Rule::Retry => {
                     let end = log.get(other).and_then(|it| it.end);
-                    other.1 == *task && end.is_some_and(|end| written_ms - end.at_ms < LINGERING_MS)
+                    other.1 == *job && end.is_some_and(|end| written_ms - end.at_ms < LINGERING_MS)
                 }
                 Rule::Key => key.is_some_and(|key| other_head["key"] == key),
                 Rule::Schedule => is_scheduled(head) && is_scheduled(other_head),
                 Rule::OnFailure => {
-                    failed.as_ref().is_some_and(|(zxid, task)| other.1 == *task && other.0 < *zxid)
+                    failed.as_ref().is_some_and(|(zxid, name)| other.1 == *name && other.0 < *zxid)
                 }
                 Rule::KeyLimit => limit.is_some() && key_of(other_head) == limit,
                 // The limit may have been lifted before a later assignment.
@@ -165,7 +165,7 @@ impl HandlerChecks {
             (Rule::OnFailure, "whose failure it handles"),
         ] {
             if let Some(other) = rivals(rule).first() {
-                return Err(format!("{task} started beside a handler {relation}: {other}"));
+                return Err(format!("{job} started beside a handler {relation}: {other}"));
             }
         }
         let key_limit = limit.map(|at| (Rule::KeyLimit, KEYS[at].max_running));
@@ -174,7 +174,7 @@ impl HandlerChecks {
             let others = rivals(rule);
             verify!(
                 others.len() < max as usize,
-                "{task} is one of {} handlers, but max_running is {max} ({rule:?}): {}",
+                "{job} is one of {} handlers, but max_running is {max} ({rule:?}): {}",
                 others.len() + 1,
                 others.join("; ")
             )?;
@@ -182,7 +182,7 @@ impl HandlerChecks {
         Ok(())
     }
 
-    /// Checks that no task has returned to the queue while its handler is running.
+    /// Checks that no job has returned to the queue while its handler is running.
     pub(super) fn check_requeued(&self, log: &Assignments, now_ms: u64) -> Result<(), String> {
         let is_requeued = |id| log.get(id).and_then(|it| it.end).is_some_and(|it| it.is_requeued);
         let mut requeued = self.running.keys().filter(|id| is_requeued(id));
@@ -231,7 +231,7 @@ impl HandlerChecks {
     }
 
     fn describe(&self, id: &AssignmentId, log: &Assignments) -> String {
-        let ((token, task), Handler { kind, host, .. }) = (id, self.running[id].handler);
+        let ((token, job), Handler { kind, host, .. }) = (id, self.running[id].handler);
         let state = match log.get(id).and_then(|it| it.end) {
             None => "still assigned",
             Some(End { is_reclaimed: true, .. }) => "cut off",
@@ -240,7 +240,7 @@ impl HandlerChecks {
             Some(End { cause: EndCause::Purge, .. }) => "purged",
             Some(End { cause: EndCause::Other, .. }) => "taken from its live worker",
         };
-        format!("{task} ({state}, token {token:#x}, {kind:?} host {host})")
+        format!("{job} ({state}, token {token:#x}, {kind:?} host {host})")
     }
 }
 

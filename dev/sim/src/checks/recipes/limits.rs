@@ -2,7 +2,7 @@
 //!
 //! - At every zxid, a key has at most `max_running` assignments.
 //! - In any interval of its period, the log records at most `max_starts` starts of a key. A start
-//!   does not count if the worker has returned the task before it called the handler.
+//!   does not count if the worker has returned the job before it called the handler.
 //!
 //! [`handlers`](super::handlers) checks `max_running` against the handlers.
 
@@ -35,7 +35,7 @@ pub(crate) const KEYS: [LimitedKey; 5] = [
     LimitedKey { name: "slow", max_running: 0, max_starts: 4, period_ms: 9_000 },
 ];
 
-/// Returns the position in [`KEYS`] of the limit in a task's header.
+/// Returns the position in [`KEYS`] of the limit in a job's header.
 pub(super) fn key_of(head: &Value) -> Option<usize> {
     let limit = needs_of(head).find_map(|need| need.strip_prefix("limit:"))?;
     let limit: Value = serde_json::from_str(limit).ok()?;
@@ -52,17 +52,17 @@ pub(super) struct StartRecord {
 }
 
 impl StartRecord {
-    /// Returns `true` if the assignment of `task` that was created at `czxid` has started.
-    pub(super) fn covers(&self, task: &str, czxid: i64) -> bool {
-        let end = (self.through, self.last.as_deref().unwrap_or(task));
-        (czxid, task) <= end && !self.except.contains(task)
+    /// Returns `true` if the assignment of `job` that was created at `czxid` has started.
+    pub(super) fn covers(&self, job: &str, czxid: i64) -> bool {
+        let end = (self.through, self.last.as_deref().unwrap_or(job));
+        (czxid, job) <= end && !self.except.contains(job)
     }
 }
 
 /// The recorded starts that count against one `max_starts`.
 #[derive(Default)]
 pub(super) struct Starts {
-    /// The time and the task of each start in the latest period.
+    /// The time and the job of each start in the latest period.
     recent: VecDeque<(i64, String)>,
 }
 
@@ -70,24 +70,24 @@ impl Starts {
     /// Adds a start, and checks it against the limit of `owner`.
     pub(super) fn add(
         &mut self,
-        (task, now_ms): (&str, i64),
+        (job, now_ms): (&str, i64),
         (owner, max_starts, period_ms): (&str, u32, u64),
     ) -> Result<(), String> {
         self.recent.retain(|(at_ms, _)| now_ms - at_ms < period_ms as i64);
-        self.recent.push_back((now_ms, task.to_owned()));
+        self.recent.push_back((now_ms, job.to_owned()));
         verify!(
             max_starts == 0 || self.recent.len() <= max_starts as usize,
-            "{owner} started {} tasks within {} ms, but max_starts is {max_starts} per \
+            "{owner} started {} jobs within {} ms, but max_starts is {max_starts} per \
              {period_ms} ms",
             self.recent.len(),
             now_ms - self.recent[0].0
         )
     }
 
-    /// Removes the latest start of `task` if it waits again without having run.
-    pub(super) fn on_unassigned(&mut self, task: &str, state: &StateMachine) {
-        let head = read_head(state, &format!("{JOBS}/tasks/{task}")).unwrap_or_default();
-        let latest = self.recent.iter().rposition(|(_, other)| other == task);
+    /// Removes the latest start of `job` if it waits again without having run.
+    pub(super) fn on_unassigned(&mut self, job: &str, state: &StateMachine) {
+        let head = read_head(state, &format!("{JOBS}/tasks/{job}")).unwrap_or_default();
+        let latest = self.recent.iter().rposition(|(_, other)| other == job);
         if let Some(at) = latest.filter(|_| head["unstarted"] == true) {
             self.recent.remove(at);
         }
@@ -106,12 +106,12 @@ pub(crate) struct LimitChecks {
     /// The existing assignments, keyed by path.
     assignments: BTreeMap<String, LimitedAssignment>,
     starts: [Starts; KEYS.len()],
-    /// The key of each task that has not finished, by task ID.
+    /// The key of each job that has not finished, by job ID.
     unfinished: BTreeMap<String, usize>,
 }
 
 impl LimitChecks {
-    /// Returns the number of a key's tasks that have not finished.
+    /// Returns the number of a key's jobs that have not finished.
     pub(crate) fn backlog(&self, key: usize) -> usize {
         self.unfinished.values().filter(|other| **other == key).count()
     }
@@ -133,16 +133,16 @@ impl LimitChecks {
         let is_created = event.kind == TreeEventKind::Created;
         let key = is_created.then(|| key_of(&serde_json::from_slice(header).ok()?)).flatten();
         match (&rest.split('/').collect::<Vec<_>>()[1..], event.kind, key) {
-            (["tasks", task], _, Some(key)) => _ = self.unfinished.insert((*task).to_owned(), key),
-            (["tasks", task], TreeEventKind::Deleted, _) => _ = self.unfinished.remove(*task),
-            (["assign", _, task], _, Some(key)) => {
-                self.unfinished.insert((*task).to_owned(), key);
+            (["tasks", job], _, Some(key)) => _ = self.unfinished.insert((*job).to_owned(), key),
+            (["tasks", job], TreeEventKind::Deleted, _) => _ = self.unfinished.remove(*job),
+            (["assign", _, job], _, Some(key)) => {
+                self.unfinished.insert((*job).to_owned(), key);
                 return self.on_assigned(path, LimitedAssignment { key, czxid, is_started: false });
             }
-            (["assign", _, task], TreeEventKind::Deleted, _) => {
-                self.unfinished.remove(*task);
+            (["assign", _, job], TreeEventKind::Deleted, _) => {
+                self.unfinished.remove(*job);
                 if let Some(ended) = self.assignments.remove(path).filter(|it| it.is_started) {
-                    self.starts[ended.key].on_unassigned(task, state);
+                    self.starts[ended.key].on_unassigned(job, state);
                 }
             }
             (["assign", _], TreeEventKind::DataChanged, _) => {
@@ -168,11 +168,11 @@ impl LimitChecks {
     /// Counts the assignments under `parent` that a new start record covers.
     fn on_starts(&mut self, parent: &str, record: &StartRecord, now_ms: i64) -> Result<(), String> {
         for (path, assignment) in &mut self.assignments {
-            let Some((worker, task)) = path.rsplit_once('/') else { continue };
-            let is_covered = worker == parent && record.covers(task, assignment.czxid);
+            let Some((worker, job)) = path.rsplit_once('/') else { continue };
+            let is_covered = worker == parent && record.covers(job, assignment.czxid);
             if is_covered && !std::mem::replace(&mut assignment.is_started, true) {
                 let LimitedKey { name, max_starts, period_ms, .. } = KEYS[assignment.key];
-                self.starts[assignment.key].add((task, now_ms), (name, max_starts, period_ms))?;
+                self.starts[assignment.key].add((job, now_ms), (name, max_starts, period_ms))?;
             }
         }
         Ok(())

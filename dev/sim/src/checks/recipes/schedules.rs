@@ -1,4 +1,4 @@
-//! Checks that the leading master submits exactly one task for each due time of a schedule.
+//! Checks that the leading master submits exactly one job for each due time of a schedule.
 //!
 //! The due times are computed independently of the recipe, from the schedule changes in the log.
 
@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use pinfold_state::{Entry, StateMachine, TreeEvent, TreeEventKind};
 use serde_json::Value;
 
-/// The root of the task queue used by schedules. Its tasks differ only in their due times, and no
+/// The root of the task queue used by schedules. Its jobs differ only in their due times, and no
 /// worker runs them.
 pub(crate) const SCHEDULED: &str = "/cron";
 
@@ -26,7 +26,7 @@ struct Schedule {
     is_paused: bool,
     /// The time at which the schedule was added or resumed.
     since: i64,
-    /// The latest due time for which a task was submitted.
+    /// The latest due time for which a job was submitted.
     last: i64,
 }
 
@@ -59,7 +59,7 @@ pub(crate) struct Schedules {
     latest: i64,
     /// Whether time has ever moved backwards, due to a clock jump or a leader with a slower clock.
     was_set_back: bool,
-    /// The number of tasks that schedules have submitted.
+    /// The number of jobs that schedules have submitted.
     pub(crate) submitted: u64,
 }
 
@@ -106,7 +106,7 @@ impl Schedules {
         Ok(())
     }
 
-    /// Checks a newly created task and returns the name of its schedule, or `None` if the task was
+    /// Checks a newly created job and returns the name of its schedule, or `None` if the job was
     /// submitted directly by a user.
     fn check_submission(
         &mut self,
@@ -117,7 +117,7 @@ impl Schedules {
         let header = first_line(data)?;
         let id = header["id"].as_str().unwrap_or_default();
         let Some((name, due)) = id.split_once('@') else { return Ok(None) };
-        let due: i64 = due.parse().map_err(|_| format!("invalid due time in task ID {id}"))?;
+        let due: i64 = due.parse().map_err(|_| format!("invalid due time in job ID {id}"))?;
         let Some(schedule) = self.by_name.get_mut(name).filter(|schedule| !schedule.is_paused)
         else {
             return Err(format!("{id} was submitted, but schedule {name} is paused or missing"));
@@ -150,7 +150,7 @@ impl Schedules {
 
     /// Records a write to a schedule znode.
     ///
-    /// If the same log entry also created a task, `submitted` names the schedule that the task
+    /// If the same log entry also created a job, `submitted` names the schedule that the job
     /// belongs to. If a user changed the schedule, `submitted` is `None`.
     fn on_written(
         &mut self,
@@ -164,7 +164,7 @@ impl Schedules {
         };
         let is_same = (known.every, known.is_paused) == (next.every, next.is_paused);
         if !is_same && submitted == Some(&name) {
-            return Err(format!("submitting a task changed {name} from {known:?} to {next:?}"));
+            return Err(format!("submitting a job changed {name} from {known:?} to {next:?}"));
         }
         if !is_same {
             // Preserve the last submitted due time. Otherwise, the check could accept the same due
@@ -181,7 +181,7 @@ impl Schedules {
         match running.find(|(_, schedule)| schedule.next_due() < self.now - MAX_DELAY_MS) {
             Some((name, schedule)) => {
                 let (due, now) = (schedule.next_due(), self.now);
-                Err(format!("{name} was due at {due}, but still has no task at {now}"))
+                Err(format!("{name} was due at {due}, but still has no job at {now}"))
             }
             None => Ok(()),
         }
@@ -197,7 +197,7 @@ fn first_line(data: &[u8]) -> Result<Value, String> {
 mod tests {
     use super::*;
 
-    fn task(id: &str) -> Vec<u8> {
+    fn job(id: &str) -> Vec<u8> {
         format!("{{\"id\":\"{id}\"}}\n").into_bytes()
     }
 
@@ -208,7 +208,7 @@ mod tests {
         schedules.on_written("s".to_owned(), schedule, None).unwrap();
         let mut submit = |id: &str, now, leader| {
             (schedules.now, schedules.latest) = (now, now);
-            schedules.check_submission(&task(id), 7, Some(leader))
+            schedules.check_submission(&job(id), 7, Some(leader))
         };
         assert!(submit("s@11250", 11_249, 7).is_err(), "too early");
         assert!(submit("s@11250", 11_250, 8).is_err(), "not the leader");
@@ -223,7 +223,7 @@ mod tests {
         let paused = Schedule { is_paused: true, ..schedule };
         assert!(schedules.on_written("s".to_owned(), paused, Some("s")).is_err());
         schedules.on_written("s".to_owned(), paused, None).unwrap();
-        assert!(schedules.check_submission(&task("s@12250"), 7, Some(7)).is_err(), "paused");
+        assert!(schedules.check_submission(&job("s@12250"), 7, Some(7)).is_err(), "paused");
         assert!(schedules.check_none_overdue().is_ok());
     }
 }

@@ -1,7 +1,7 @@
 //! Checks submissions and idempotence keys against the log.
 //!
-//! A submission that succeeds has exactly one task, and one that fails has at most one. A key has
-//! at most one task that counts under its lifetime, and a submission never returns a task that had
+//! A submission that succeeds has exactly one job, and one that fails has at most one. A key has at
+//! most one job that counts under its lifetime, and a submission never returns a job that had
 //! stopped counting before the call began.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,25 +28,25 @@ pub(crate) fn row_payload(key: u64, random: u64) -> (Vec<u8>, Serial) {
     ([(ROW_KEY_OFFSET + key).to_be_bytes(), letters].concat(), u64::from_be_bytes(letters))
 }
 
-/// Returns the lifetime of a key. The keys that last until the start also replace their tasks.
+/// Returns the lifetime of a key. The keys that last until the start also replace their jobs.
 pub(crate) fn lifetime(key: u64) -> KeyUntil {
     [KeyUntil::Deleted, KeyUntil::Finished, KeyUntil::Started][key as usize % 3]
 }
 
 #[derive(Default)]
-struct Task {
+struct Job {
     key: u64,
     serial: Serial,
-    /// The number of znodes, which is 0 once the task has been deleted.
+    /// The number of znodes, which is 0 once the job has been deleted.
     znodes: u32,
     was_assigned: bool,
     finished_ms: Option<u64>,
     deleted_ms: Option<u64>,
 }
 
-impl Task {
-    /// Returns the time from which the task no longer holds its key. For a key that lasts until
-    /// the start, this is an upper bound.
+impl Job {
+    /// Returns the time from which the job no longer holds its key. For a key that lasts until the
+    /// start, this is an upper bound.
     fn released_ms(&self) -> Option<u64> {
         match lifetime(self.key) {
             KeyUntil::Deleted => self.deleted_ms,
@@ -55,7 +55,7 @@ impl Task {
     }
 }
 
-/// One call that submits a task.
+/// One call that submits a job.
 #[derive(Clone, Copy)]
 pub(crate) struct Call {
     pub(crate) serial: Serial,
@@ -65,19 +65,19 @@ pub(crate) struct Call {
 
 #[derive(Default)]
 pub(crate) struct SubmitChecks {
-    tasks: BTreeMap<String, Task>,
-    /// The task that has each payload, unless the payload has been replaced.
+    jobs: BTreeMap<String, Job>,
+    /// The job that has each payload, unless the payload has been replaced.
     by_serial: BTreeMap<Serial, String>,
-    /// The latest task of each key.
+    /// The latest job of each key.
     holders: BTreeMap<u64, String>,
     /// The submissions that were reported as not applied.
     refused: BTreeSet<Serial>,
 }
 
 impl SubmitChecks {
-    /// Returns the number of tasks that have finished.
+    /// Returns the number of jobs that have finished.
     pub(crate) fn finished(&self) -> u64 {
-        self.tasks.values().filter(|task| task.finished_ms.is_some()).count() as u64
+        self.jobs.values().filter(|job| job.finished_ms.is_some()).count() as u64
     }
 
     /// Processes the tree events of one log entry.
@@ -97,49 +97,48 @@ impl SubmitChecks {
             if let (Some((Some(data), _)), "/tasks") = (read(state, &event.path), parent) {
                 self.on_payload(name, &data)?;
             }
-            let task = self.tasks.entry(name.to_owned()).or_default();
+            let job = self.jobs.entry(name.to_owned()).or_default();
             match event.kind {
-                TreeEventKind::Created => task.znodes += 1,
-                TreeEventKind::Deleted => task.znodes -= 1,
+                TreeEventKind::Created => job.znodes += 1,
+                TreeEventKind::Deleted => job.znodes -= 1,
                 _ => {}
             }
-            task.was_assigned |= parent.starts_with("/assign/");
+            job.was_assigned |= parent.starts_with("/assign/");
             if matches!(parent, "/results" | "/dead") {
-                task.finished_ms.get_or_insert(now_ms);
+                job.finished_ms.get_or_insert(now_ms);
             }
             touched.insert(name);
         }
         for name in touched {
-            if let Some(task) = self.tasks.get_mut(name).filter(|task| task.znodes == 0) {
-                task.deleted_ms = Some(now_ms);
+            if let Some(job) = self.jobs.get_mut(name).filter(|job| job.znodes == 0) {
+                job.deleted_ms = Some(now_ms);
             }
         }
         Ok(())
     }
 
-    /// Checks the payload of a waiting task, which is new, has returned or has been replaced.
+    /// Checks the payload of a waiting job, which is new, has returned or has been replaced.
     fn on_payload(&mut self, name: &str, data: &[u8]) -> Result<(), String> {
         let [serial, key] = [0, 1].map(|skip| last_u64(data, skip).unwrap_or_default());
         let key = key.checked_sub(ROW_KEY_OFFSET).unwrap_or(key);
         verify!(!self.refused.contains(&serial), "{name} comes from a refused submission")?;
-        if !self.tasks.contains_key(name) && key != NO_KEY {
+        if !self.jobs.contains_key(name) && key != NO_KEY {
             self.check_key_is_free(name, key)?;
         }
-        let task = self.tasks.entry(name.to_owned()).or_default();
-        self.by_serial.remove(&task.serial);
-        (task.key, task.serial) = (key, serial);
+        let job = self.jobs.entry(name.to_owned()).or_default();
+        self.by_serial.remove(&job.serial);
+        (job.key, job.serial) = (key, serial);
         match self.by_serial.insert(serial, name.to_owned()) {
-            Some(other) => Err(format!("a task was submitted twice, as {other} and {name}")),
+            Some(other) => Err(format!("a job was submitted twice, as {other} and {name}")),
             None => Ok(()),
         }
     }
 
     fn check_key_is_free(&mut self, name: &str, key: u64) -> Result<(), String> {
         let Some(holder) = self.holders.insert(key, name.to_owned()) else { return Ok(()) };
-        let task = &self.tasks[&holder];
+        let job = &self.jobs[&holder];
         verify!(
-            (lifetime(key) == KeyUntil::Started && task.was_assigned)
-                || task.released_ms().is_some(),
+            (lifetime(key) == KeyUntil::Started && job.was_assigned) || job.released_ms().is_some(),
             "{name} was created while {holder} still held their key {key}"
         )
     }
@@ -156,35 +155,35 @@ impl SubmitChecks {
             Ok(id) => id.as_str(),
             Err(error) if error.outcome() == Outcome::NotApplied => {
                 self.refused.insert(serial);
-                return verify!(stored.is_none(), "a submission has a task, but returned: {error}");
+                return verify!(stored.is_none(), "a submission has a job, but returned: {error}");
             }
             Err(_) => return Ok(()),
         };
-        let task = self.tasks.get(id).ok_or(format!("a submission returned the unknown {id}"))?;
+        let job = self.jobs.get(id).ok_or(format!("a submission returned the unknown {id}"))?;
         verify!(
-            task.key == key && stored.map_or(key != NO_KEY, |stored| stored == id),
-            "a submission returned {id}, but its task is {stored:?}"
+            job.key == key && stored.map_or(key != NO_KEY, |stored| stored == id),
+            "a submission returned {id}, but its job is {stored:?}"
         )?;
         verify!(
-            task.released_ms().is_none_or(|released_ms| released_ms >= began_ms),
+            job.released_ms().is_none_or(|released_ms| released_ms >= began_ms),
             "a submission was dropped for {id}, which had released their key {key} before the call"
         )
     }
 
     /// Checks the verdict that an outbox row without a key may be deleted.
     pub(crate) fn check_relayed(&self, serial: Serial) -> Result<(), String> {
-        verify!(self.by_serial.contains_key(&serial), "an outbox row was dropped without a task")
+        verify!(self.by_serial.contains_key(&serial), "an outbox row was dropped without a job")
     }
 
-    /// Checks a report that `task` does not exist.
-    pub(crate) fn check_missing(&self, task: &JobId) -> Result<(), String> {
-        let is_deleted = self.tasks.get(task.as_str()).is_some_and(|it| it.deleted_ms.is_some());
-        verify!(is_deleted, "{task} was reported as missing, but it exists")
+    /// Checks a report that `job` does not exist.
+    pub(crate) fn check_missing(&self, job: &JobId) -> Result<(), String> {
+        let is_deleted = self.jobs.get(job.as_str()).is_some_and(|it| it.deleted_ms.is_some());
+        verify!(is_deleted, "{job} was reported as missing, but it exists")
     }
 
-    /// Checks that every task has finished.
+    /// Checks that every job has finished.
     pub(crate) fn check_end(&self) -> Result<(), String> {
-        match self.tasks.iter().find(|(_, task)| task.finished_ms.is_none()) {
+        match self.jobs.iter().find(|(_, job)| job.finished_ms.is_none()) {
             Some((name, _)) => Err(format!("{SUBMITS}/{name} never finished")),
             None => Ok(()),
         }

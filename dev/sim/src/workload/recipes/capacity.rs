@@ -1,7 +1,7 @@
-//! The workload of the `capacity` scenario, in which tasks arrive faster than there is room.
+//! The workload of the `capacity` scenario, in which jobs arrive faster than there is room.
 //!
 //! Client 0 fills a znode quota, a byte quota or the servers before the other clients start their
-//! masters and workers. Results are much larger than their tasks, so some of them have to wait for
+//! masters and workers. Results are much larger than their jobs, so some of them have to wait for
 //! retention to free room, for longer than their time limit.
 //!
 //! With [`Shortage::Traces`], results are small. Instead, every attempt fails with a large stack
@@ -18,10 +18,10 @@ use pinfold_recipes::{
 };
 use tokio::time::sleep;
 
-use super::tasks::run_master;
+use super::task_queue::run_master;
 use super::{User, Waiting};
 use crate::checks::payload::{encode_result, last_u64};
-use crate::checks::recipes::tasks::FULL;
+use crate::checks::recipes::task_queue::FULL;
 use crate::faults::schedule::is_calm;
 use crate::world::network::Host;
 use crate::world::phase::{CurrentPhase, Phase};
@@ -129,9 +129,9 @@ async fn submit(mut user: User, shortage: Shortage, mut random: Random) {
         match queue.submit_batch_with(batch.collect()).await {
             Ok(_) => {}
             Err(error) if error.is(QuotaExceeded) => {
-                user.recorder.with(|checks| checks.recipes.tasks.refusals += 1);
+                user.recorder.with(|checks| checks.recipes.task_queue.refusals += 1);
             }
-            Err(error) => user.recover("submitting tasks", error).await,
+            Err(error) => user.recover("submitting jobs", error).await,
         }
         sleep(Duration::from_millis(random.below(300))).await;
     }
@@ -177,38 +177,39 @@ async fn work(user: &User, shortage: Shortage, is_calm: bool) -> Result<(), Erro
 
 async fn serve_large_results(user: &User, worker: &Worker, is_calm: bool) {
     let recorder = user.recorder.clone();
-    let handler = move |task: Assignment| {
-        let serial = last_u64(&task.payload, 0).unwrap_or_default();
+    let handler = move |job: Assignment| {
+        let serial = last_u64(&job.payload, 0).unwrap_or_default();
         if is_calm {
-            recorder.check(|checks| checks.recipes.tasks.on_handler_start(serial, 0));
+            recorder.check(|checks| checks.recipes.task_queue.on_handler_start(serial, 0));
         }
         async move {
             sleep(Duration::from_millis(serial % 200)).await;
-            Ok([vec![0; RESULT_PADDING_BYTES], encode_result(serial, task.token)].concat().into())
+            Ok([vec![0; RESULT_PADDING_BYTES], encode_result(serial, job.token)].concat().into())
         }
     };
     worker.serve(handler).await;
 }
 
-/// Runs tasks whose dependency is down until `Phase::Finishing`.
+/// Runs jobs whose dependency is down until `Phase::Finishing`.
 async fn serve_through_outage(user: &User, worker: &Worker, is_calm: bool) {
     let run = async |event| {
-        let WorkerEvent::Assigned(task) = event else { return };
-        let serial = last_u64(&task.payload, 0).unwrap_or_default();
+        let WorkerEvent::Assigned(job) = event else { return };
+        let serial = last_u64(&job.payload, 0).unwrap_or_default();
         if is_calm {
-            let failures = task.attempt - 1;
-            user.recorder.check(|checks| checks.recipes.tasks.on_handler_start(serial, failures));
+            let failures = job.attempt - 1;
+            user.recorder
+                .check(|checks| checks.recipes.task_queue.on_handler_start(serial, failures));
         }
         sleep(Duration::from_millis(serial % 50)).await;
 
-        // An error means that the worker has lost the task, which a master then reclaims.
+        // An error means that the worker has lost the job, which a master then reclaims.
         drop(if user.phase.is_busy() {
             let reason = "502 Bad Gateway. ".repeat(1 + serial as usize % 30);
             let failure = Failure { reason, retryable: !serial.is_multiple_of(16) };
             let trace = "  at a frame of the stack\n".repeat(40 + serial as usize % 7 * 50);
-            worker.fail_traced(&task, failure, trace).await
+            worker.fail_traced(&job, failure, trace).await
         } else {
-            worker.complete(&task, encode_result(serial, task.token).into()).await
+            worker.complete(&job, encode_result(serial, job.token).into()).await
         });
     };
     let events = unfold((), async |()| Some((worker.next().await?, ())));

@@ -1,6 +1,6 @@
-//! The workload of the `drain` scenario, in which short tasks are assigned in batches.
+//! The workload of the `drain` scenario, in which short jobs are assigned in batches.
 //!
-//! Client 0 runs a master, submits bursts of tasks, and cancels some of them while they are being
+//! Client 0 runs a master, submits bursts of jobs, and cancels some of them while they are being
 //! assigned. That makes the server reject multis while others are in flight. The other clients are
 //! workers, whose connections are torn or slow. They stop or crash just after a handler has
 //! returned, when its result may be waiting for a commit. A run without faults has a single worker,
@@ -19,7 +19,7 @@ use tokio::sync::Notify;
 use tokio::time::sleep;
 
 use super::hosts::{Application, WorkerHost};
-use super::tasks::run_master;
+use super::task_queue::run_master;
 use super::{User, Waiting, options};
 use crate::checks::payload::{encode_result, last_u64};
 use crate::checks::recipes::drain::DRAIN;
@@ -70,7 +70,7 @@ pub(crate) async fn run(
     while !user.phase.is_closing() && (number == 1 || !is_calm(run_seed)) {
         let host = WorkerHost {
             kind,
-            // The checks must learn of each task before its start is recorded.
+            // The checks must learn of each job before its start is recorded.
             uses_handover: false,
             root: DRAIN,
             functions: &[""],
@@ -95,7 +95,7 @@ async fn submit(mut user: User, mut random: Random) {
     let _submitting = Waiting::begin(&user.recorder, "the last submission");
     while user.phase.is_busy() {
         if let Err(error) = submit_burst(&mut user, &mut random).await {
-            user.recover("submitting tasks", error).await;
+            user.recover("submitting jobs", error).await;
         }
         sleep(Duration::from_millis(500 + random.below(1_500))).await;
     }
@@ -111,14 +111,14 @@ async fn submit_burst(user: &mut User, random: &mut Random) -> Result<(), Error>
         payload.extend(user.serial.to_be_bytes());
         (Bytes::from(payload), TaskOptions::new())
     });
-    let tasks = queue.submit_batch_with(burst.collect()).await?;
+    let jobs = queue.submit_batch_with(burst.collect()).await?;
 
-    let cancel = async |task: &JobId, delay| {
+    let cancel = async |job: &JobId, delay| {
         sleep(delay).await;
-        queue.cancel(task, "").await
+        queue.cancel(job, "").await
     };
     let cancellations: Vec<_> = (0..CANCELLATIONS_PER_BURST)
-        .map(|_| cancel(random.pick(&tasks), Duration::from_millis(random.below(60))))
+        .map(|_| cancel(random.pick(&jobs), Duration::from_millis(random.below(60))))
         .collect();
     try_join_all(cancellations).await.map(drop)
 }
@@ -154,12 +154,12 @@ impl Application for Handlers {
     }
 
     /// Some handlers outlast the delay after which the worker records their start.
-    async fn handle(&self, task: &Assignment, random: &mut Random) -> HandlerOutcome {
+    async fn handle(&self, job: &Assignment, random: &mut Random) -> HandlerOutcome {
         sleep(Duration::from_millis(random.below(30))).await;
-        self.user.check(|checks| checks.recipes.drain.on_returned(task.task.as_str()));
+        self.user.check(|checks| checks.recipes.drain.on_returned(job.task.as_str()));
         self.disturb(random);
-        let serial = last_u64(&task.payload, 0).unwrap_or_default();
-        HandlerOutcome::Done(encode_result(serial, task.token).into())
+        let serial = last_u64(&job.payload, 0).unwrap_or_default();
+        HandlerOutcome::Done(encode_result(serial, job.token).into())
     }
 
     fn ignores_stop(&self, _: &Assignment) -> bool {

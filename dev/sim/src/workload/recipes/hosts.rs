@@ -30,28 +30,28 @@ pub(super) fn failed(failure: Failure) -> HandlerOutcome {
 
 /// The handlers of a scenario.
 pub(super) trait Application: Clone + Send + Sync + 'static {
-    /// Receives a task before it is started. Returns `false` to leave it to the other workers.
+    /// Receives a job before it is started. Returns `false` to leave it to the other workers.
     fn accept(&self, offer: &Assignment, random: &mut Random) -> impl Future<Output = bool> + Send;
 
-    /// Runs the handler of a task.
+    /// Runs the handler of a job.
     fn handle(
         &self,
-        task: &Assignment,
+        job: &Assignment,
         random: &mut Random,
     ) -> impl Future<Output = HandlerOutcome> + Send;
 
     /// Returns `true` if the handler runs to its end although it is asked to stop.
-    fn ignores_stop(&self, task: &Assignment) -> bool;
+    fn ignores_stop(&self, job: &Assignment) -> bool;
 
-    /// Notes how the attempt of an accepted task has ended, unless its process has ended first.
-    fn on_end(&self, _task: &Assignment, _end: AttemptEnd) {}
+    /// Notes how the attempt of an accepted job has ended, unless its process has ended first.
+    fn on_end(&self, _job: &Assignment, _end: AttemptEnd) {}
 }
 
 /// The configuration of one worker.
 #[derive(Clone, Debug)]
 pub(super) struct WorkerHost {
     pub(super) kind: HostKind,
-    /// Whether the worker starts the tasks and hands them over, as it does in Python and Node.
+    /// Whether the worker starts the jobs and hands them over, as it does in Python and Node.
     pub(super) uses_handover: bool,
     pub(super) root: &'static str,
     pub(super) functions: &'static [&'static str],
@@ -98,8 +98,8 @@ impl WorkerHost {
         worker.stop().await
     }
 
-    /// Runs the worker's tasks until it has ended or `drained` has completed. The remaining
-    /// handlers then end, as they do when their process exits.
+    /// Runs the worker's jobs until it has ended or `drained` has completed. The remaining handlers
+    /// then end, as they do when their process exits.
     async fn serve(
         &self,
         user: &User,
@@ -120,9 +120,9 @@ impl WorkerHost {
                         let attempt = Attempt { user, config, host, app: app.clone(), offer };
                         attempts.spawn(attempt.run(revoked, Random::new(random.next_u64())));
                     }
-                    WorkerEvent::Revoked { task, token, cause, .. } => {
+                    WorkerEvent::Revoked { task: job, token, cause, .. } => {
                         // The attempt may have ended already.
-                        _ = revocations.remove(&(token, task)).map(|revoke| revoke.send(cause));
+                        _ = revocations.remove(&(token, job)).map(|revoke| revoke.send(cause));
                     }
                     WorkerEvent::SessionLost | WorkerEvent::SessionRenewed => {}
                 }
@@ -136,7 +136,7 @@ impl WorkerHost {
         attempts.shutdown().await;
     }
 
-    /// Returns the next event. `handed` holds the rest of the latest batch of tasks.
+    /// Returns the next event. `handed` holds the rest of the latest batch of jobs.
     async fn next_event(
         &self,
         host: &HostHandle,
@@ -146,11 +146,11 @@ impl WorkerHost {
             return host.next_offer().await;
         }
         loop {
-            if let Some(task) = handed.pop_front() {
-                return Some(WorkerEvent::Assigned(task));
+            if let Some(job) = handed.pop_front() {
+                return Some(WorkerEvent::Assigned(job));
             }
             match host.next_handover().await? {
-                Handover::Jobs(tasks) => handed.extend(tasks),
+                Handover::Jobs(jobs) => handed.extend(jobs),
                 Handover::Event(event) => return Some(event),
                 Handover::Probe => host.confirm_responsive(),
             }

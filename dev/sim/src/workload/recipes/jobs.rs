@@ -1,11 +1,11 @@
-//! The workload of the `jobs` scenario, in which tasks have random combinations of all options.
+//! The workload of the `jobs` scenario, in which jobs have random combinations of all options.
 //!
-//! Client 0 submits the tasks, and the other clients are workers. Two clients are also operators,
+//! Client 0 submits the jobs, and the other clients are workers. Two clients are also operators,
 //! who cancel, retry, replay, forget, purge, pause, limit and end delays at the same time. In most
 //! runs the seed chooses each worker's kind of host, and every client has a master candidate with a
 //! short retention. An App's candidate resigns when a deployment replaces its worker, and any other
 //! after a few seconds of leadership. In the remaining runs there is no master, and the workers
-//! claim their tasks.
+//! claim their jobs.
 
 mod operator;
 mod submitter;
@@ -24,7 +24,7 @@ use crate::world::network::Host;
 use crate::world::phase::CurrentPhase;
 use crate::{Bug, Random};
 
-/// The number of recent tasks among which inputs and the operators' targets are chosen.
+/// The number of recent jobs among which inputs and the operators' targets are chosen.
 const RECENT: usize = 16;
 
 /// The decisions that all clients of a run share.
@@ -32,9 +32,9 @@ const RECENT: usize = 16;
 struct Script {
     seed: u64,
     has_master: bool,
-    /// Whether tasks depend on each other. If not, a replay gives a task a new ID.
+    /// Whether jobs depend on each other. If not, a replay gives a job a new ID.
     has_workflows: bool,
-    /// Whether every limit key always has tasks that wait for it.
+    /// Whether every limit key always has jobs that wait for it.
     saturates_limits: bool,
     dead_retention: Option<Duration>,
 }

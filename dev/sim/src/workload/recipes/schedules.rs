@@ -1,5 +1,5 @@
 //! A workload that adds, replaces, pauses, resumes and removes schedules. It also occasionally
-//! deposes the master that submits their tasks.
+//! deposes the master that submits their jobs.
 
 use std::time::Duration;
 

@@ -134,8 +134,8 @@ impl ShardServer {
             let jobs = match next {
                 Some(Handover::Jobs(jobs)) => jobs,
                 Some(Handover::Event(WorkerEvent::Assigned(job))) => vec![job],
-                Some(Handover::Event(WorkerEvent::Revoked { task, token, .. })) => {
-                    revocations.remove(&(token, task));
+                Some(Handover::Event(WorkerEvent::Revoked { task: job, token, .. })) => {
+                    revocations.remove(&(token, job));
                     continue;
                 }
                 Some(Handover::Event(_)) => continue,

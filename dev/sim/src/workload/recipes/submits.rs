@@ -1,9 +1,9 @@
-//! The workload of the `submits` scenario, in which distant clients submit tasks that move quickly.
+//! The workload of the `submits` scenario, in which distant clients submit jobs that move quickly.
 //!
-//! Client 0 runs the master and a worker, whose handler often gives a task back. Retention deletes
+//! Client 0 runs the master and a worker, whose handler often gives a job back. Retention deletes
 //! most results at once. In some runs, the other clients may not read what client 0 creates. They
-//! submit single tasks and batches, half of them with one of a few keys, and also ask for the
-//! status of tasks and delete results. In some runs, they also relay the rows of an outbox.
+//! submit single jobs and batches, half of them with one of a few keys, and also ask for the status
+//! of jobs and delete results. In some runs, they also relay the rows of an outbox.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use pinfold_recipes::{
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use super::tasks::run_master;
+use super::task_queue::run_master;
 use super::{User, Waiting, options, relay};
 use crate::checks::recipes::submits::{Call, NO_KEY, SUBMITS, lifetime};
 use crate::world::client::{ClientWorld, Distance};
@@ -27,8 +27,8 @@ use crate::world::phase::{CurrentPhase, Phase};
 use crate::{Bug, Random};
 
 pub(super) const KEYS: u64 = 6;
-/// The key for which nearby and distant clients compete in some runs. It lasts until its
-/// task has finished.
+/// The key for which nearby and distant clients compete in some runs. It lasts until its job has
+/// finished.
 const HOT_KEY: u64 = 1;
 /// The number of concurrent callers that share one queue handle.
 const CALLERS: u64 = 3;
@@ -89,24 +89,24 @@ async fn submit(mut user: User, queue: TaskQueue, has_hot_key: bool, mut random:
     while user.phase.is_busy() {
         let outcome = match user.submit_batch(&queue, has_hot_key, &mut random).await {
             // This creates the key again while a distant client is about to take it over.
-            Ok(task) if has_hot_key && user.number == 1 => {
-                drop(queue.result(&task).await);
+            Ok(job) if has_hot_key && user.number == 1 => {
+                drop(queue.result(&job).await);
                 sleep(Duration::from_millis(200 + random.below(500))).await;
-                drop(queue.forget(&task).await);
+                drop(queue.forget(&job).await);
                 continue;
             }
-            Ok(task) => user.use_task(&queue, &task, &mut random).await,
+            Ok(job) => user.use_job(&queue, &job, &mut random).await,
             Err(error) => Err(error),
         };
         match outcome {
-            Err(error) if !error.is(NoAuth) => user.recover("submitting tasks", error).await,
+            Err(error) if !error.is(NoAuth) => user.recover("submitting jobs", error).await,
             _ => sleep(Duration::from_millis(random.below(400))).await,
         }
     }
 }
 
 impl User {
-    /// Submits one task or a few, checks the outcome and returns the first task.
+    /// Submits one job or a few, checks the outcome and returns the first job.
     async fn submit_batch(
         &mut self,
         queue: &TaskQueue,
@@ -125,25 +125,25 @@ impl User {
         }
         let outcome = queue.submit_batch_with(batch).await;
         for (index, call) in calls.into_iter().enumerate() {
-            let outcome = outcome.as_ref().map(|tasks| &tasks[index]);
+            let outcome = outcome.as_ref().map(|jobs| &jobs[index]);
             self.check(|checks| checks.recipes.submits.check_submit(call, outcome));
         }
         Ok(outcome?.swap_remove(0))
     }
 
-    /// Sometimes asks for the status of a task, or deletes its result with or without its key.
-    async fn use_task(
+    /// Sometimes asks for the status of a job, or deletes its result with or without its key.
+    async fn use_job(
         &self,
         queue: &TaskQueue,
-        task: &JobId,
+        job: &JobId,
         random: &mut Random,
     ) -> Result<(), Error> {
         match random.below(12) {
-            0..=2 if queue.status(task).await?.is_none() => {
-                self.check(|checks| checks.recipes.submits.check_missing(task));
+            0..=2 if queue.status(job).await?.is_none() => {
+                self.check(|checks| checks.recipes.submits.check_missing(job));
             }
-            3 | 4 => _ = queue.forget(task).await?,
-            5 => _ = self.client.living().delete(&format!("{SUBMITS}/results/{task}"), -1).await,
+            3 | 4 => _ = queue.forget(job).await?,
+            5 => _ = self.client.living().delete(&format!("{SUBMITS}/results/{job}"), -1).await,
             _ => {}
         }
         Ok(())
@@ -174,8 +174,8 @@ async fn work(user: &User, random: &mut Random) -> Result<(), Error> {
             () = user.phase.reached(Phase::Closing) => None,
         };
         match event {
-            Some(WorkerEvent::Assigned(task)) => {
-                running.spawn(handle(worker.clone(), task, Random::new(random.next_u64())));
+            Some(WorkerEvent::Assigned(job)) => {
+                running.spawn(handle(worker.clone(), job, Random::new(random.next_u64())));
             }
             Some(_) => {}
             None => break,
@@ -188,11 +188,11 @@ async fn work(user: &User, random: &mut Random) -> Result<(), Error> {
     }
 }
 
-async fn handle(worker: Arc<Worker>, task: Assignment, mut random: Random) {
+async fn handle(worker: Arc<Worker>, job: Assignment, mut random: Random) {
     sleep(Duration::from_millis(random.below(150))).await;
     drop(if random.one_in(2) {
-        worker.release(&task).await
+        worker.release(&job).await
     } else {
-        worker.complete(&task, Bytes::new()).await
+        worker.complete(&job, Bytes::new()).await
     });
 }

@@ -1,7 +1,7 @@
 //! The workload of the `workers` scenario, in which workers crash, hang, fail or start late.
 //!
-//! Client 0 submits the tasks, and the other clients are workers. The seed decides their kind of
-//! host, whether some tasks crash their process, and how the worker of [`MISBEHAVING_CLIENT`]
+//! Client 0 submits the jobs, and the other clients are workers. The seed decides their kind of
+//! host, whether some jobs crash their process, and how the worker of [`MISBEHAVING_CLIENT`]
 //! misbehaves.
 
 use std::future::pending;
@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::hosts::{Application, AttemptEnd, RunningHandler, WorkerHost, failed};
-use super::{User, Waiting, tasks};
+use super::{User, Waiting, task_queue};
 use crate::checks::payload::{Serial, encode_result, last_u64};
 use crate::checks::recipes::handlers::{Handler, HostKind};
 use crate::checks::recipes::workers::{Fate, UNRELIABLE};
@@ -24,10 +24,10 @@ use crate::world::network::Host;
 use crate::world::phase::{CurrentPhase, Phase};
 use crate::{Bug, Random};
 
-/// The time limit of an attempt, for the tasks that have one, in milliseconds.
+/// The time limit of an attempt, for the jobs that have one, in milliseconds.
 const LIMIT_MS: u64 = 1_200;
-/// The earliest time at which a task is submitted, in milliseconds.
-const FIRST_TASK_MS: u64 = 2_000;
+/// The earliest time at which a job is submitted, in milliseconds.
+const FIRST_JOB_MS: u64 = 2_000;
 /// A start that is refused within this time was never recorded. A slower refusal may follow a fault
 /// that struck after the start was recorded.
 const PROMPT_REFUSAL: Duration = Duration::from_millis(100);
@@ -46,15 +46,15 @@ enum Misbehaviour {
     HangsInHandlers,
     /// It receives offers but never starts them, like a process whose event loop is blocked.
     HangsOnOffers,
-    /// It starts each task at about the time at which the offer is withdrawn.
-    StartsTasksLate,
-    /// No worker starts until long after the first task was submitted.
+    /// It starts each job at about the time at which the offer is withdrawn.
+    StartsJobsLate,
+    /// No worker starts until long after the first job was submitted.
     AllStartLate,
 }
 
-/// The effect of a task on its handler. This is the first byte of the payload.
+/// The effect of a job on its handler. This is the first byte of the payload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum TaskKind {
+enum JobKind {
     Healthy,
     /// Crashes its process, in half of the runs before the worker can record the start. Under a
     /// supervisor, that only fails the attempt.
@@ -65,7 +65,7 @@ enum TaskKind {
     Overrunning,
 }
 
-impl TaskKind {
+impl JobKind {
     fn is_kind_of(self, payload: &[u8]) -> bool {
         payload.first() == Some(&(self as u8))
     }
@@ -76,7 +76,7 @@ impl TaskKind {
 pub(crate) struct Script {
     host_kind: HostKind,
     has_poison: bool,
-    /// Whether every task has a time limit, which passes before a crashed worker's session ends.
+    /// Whether every job has a time limit, which passes before a crashed worker's session ends.
     has_limits: bool,
     misbehaviour: Misbehaviour,
     capacity: u32,
@@ -88,11 +88,11 @@ impl Script {
         let mut random = Random::new(seed ^ 0x5c21);
         let host_kind = *random.pick(&HOST_KINDS);
         let are_claiming = host_kind == HostKind::Claimer;
-        // A worker that claims its tasks receives no offers.
-        let all = [FailsEverything, HangsInHandlers, AllStartLate, HangsOnOffers, StartsTasksLate];
+        // A worker that claims its jobs receives no offers.
+        let all = [FailsEverything, HangsInHandlers, AllStartLate, HangsOnOffers, StartsJobsLate];
         let misbehaviour = *random.pick(&all[..if are_claiming { 3 } else { all.len() }]);
         let (has_poison, capacity) = (!random.one_in(3), 2 + random.below(4) as u32);
-        // Under a short time limit, crashes can use up all but the last attempt of a healthy task.
+        // Under a short time limit, crashes can use up all but the last attempt of a healthy job.
         // That attempt must not go to a worker that hangs or fails, so these are not combined.
         let has_poison = has_poison && misbehaviour != HangsInHandlers;
         let has_limits = match misbehaviour {
@@ -103,17 +103,17 @@ impl Script {
         Script { host_kind, has_poison, has_limits, misbehaviour, capacity }
     }
 
-    /// Returns the options of a task. A healthy task gets one attempt, one for being next to a
-    /// crash, and one for reaching a worker that runs tasks badly.
-    fn options(&self, kind: TaskKind) -> TaskOptions {
+    /// Returns the options of a job. A healthy job gets one attempt, one for being next to a crash,
+    /// and one for reaching a worker that runs jobs badly.
+    fn options(&self, kind: JobKind) -> TaskOptions {
         let hangs = self.misbehaviour == Misbehaviour::HangsInHandlers;
         let costs_attempt = hangs || self.misbehaviour == Misbehaviour::FailsEverything;
         let max_attempts = match kind {
-            TaskKind::Healthy => 1 + u32::from(self.has_poison) + u32::from(costs_attempt),
-            TaskKind::Poison => 3,
-            TaskKind::PoisonOnce | TaskKind::Overrunning => 1,
+            JobKind::Healthy => 1 + u32::from(self.has_poison) + u32::from(costs_attempt),
+            JobKind::Poison => 3,
+            JobKind::PoisonOnce | JobKind::Overrunning => 1,
         };
-        let has_limit = self.has_limits || kind == TaskKind::Overrunning;
+        let has_limit = self.has_limits || kind == JobKind::Overrunning;
         TaskOptions::new()
             .max_attempts(max_attempts)
             .initial_backoff(Duration::from_millis(100))
@@ -136,7 +136,7 @@ pub(crate) async fn run(
     // Each worker of an App has its own master candidate.
     if number <= MISBEHAVING_CLIENT && script.host_kind == HostKind::Plain {
         let options = MasterOptions::new(format!("m{number}"));
-        tokio::spawn(tasks::run_master((user.clone(), random.clone()), UNRELIABLE, options));
+        tokio::spawn(task_queue::run_master((user.clone(), random.clone()), UNRELIABLE, options));
     }
     if number == 0 {
         tokio::spawn(submit(user.clone(), script, random));
@@ -151,7 +151,7 @@ pub(crate) async fn run(
     let mut process = WorkerProcess { user, misbehaviour, script };
     while !process.user.phase.is_closing() {
         let ended = if are_claiming {
-            process.claim_tasks(&mut random).await
+            process.claim_jobs(&mut random).await
         } else {
             process.serve_offers(&mut random).await
         };
@@ -170,11 +170,11 @@ fn count_workers(user: &User) -> i32 {
     stat.map_or(0, |stat| stat.num_children)
 }
 
-/// Submits tasks in bursts, so that workers run several at once.
+/// Submits jobs in bursts, so that workers run several at once.
 async fn submit(mut user: User, script: Script, mut random: Random) {
     // The run must not end while a submission is in flight.
     let _submitting = Waiting::begin(&user.recorder, "the last submission");
-    sleep(Duration::from_millis(FIRST_TASK_MS.saturating_sub(user.now_ms()))).await;
+    sleep(Duration::from_millis(FIRST_JOB_MS.saturating_sub(user.now_ms()))).await;
     // A retry needs another worker to go to, and a worker's first connection can take longer.
     while script.misbehaviour != Misbehaviour::AllStartLate
         && user.phase.is_busy()
@@ -187,21 +187,21 @@ async fn submit(mut user: User, script: Script, mut random: Random) {
         for _ in 0..1 + random.below(2 * u64::from(script.capacity)) {
             let kind = match random.below(16) {
                 0 | 1 if script.has_poison => {
-                    *random.pick(&[TaskKind::Poison, TaskKind::Poison, TaskKind::PoisonOnce])
+                    *random.pick(&[JobKind::Poison, JobKind::Poison, JobKind::PoisonOnce])
                 }
-                2 => TaskKind::Overrunning,
-                _ => TaskKind::Healthy,
+                2 => JobKind::Overrunning,
+                _ => JobKind::Healthy,
             };
             user.serial += 1;
             let (serial, options) = (user.serial, script.options(kind));
             let (is_healthy, max) =
-                (kind == TaskKind::Healthy, options.get_max_attempts().unwrap_or(1));
+                (kind == JobKind::Healthy, options.get_max_attempts().unwrap_or(1));
             user.recorder.with(|checks| checks.recipes.workers.on_submit(serial, is_healthy, max));
             batch.push(([&[kind as u8], &serial.to_be_bytes()[..]].concat().into(), options));
         }
         let queue = TaskQueue::new(user.client.clone(), UNRELIABLE);
         if let Err(error) = queue.submit_batch_with(batch).await {
-            user.recover("submitting tasks", error).await;
+            user.recover("submitting jobs", error).await;
         }
         sleep(Duration::from_millis(random.below(1_000))).await;
     }
@@ -237,7 +237,7 @@ impl WorkerProcess {
     }
 
     /// Runs one claim loop for each slot, until `Phase::Closing` or until a claim fails.
-    async fn claim_tasks(&self, random: &mut Random) -> Result<(), Error> {
+    async fn claim_jobs(&self, random: &mut Random) -> Result<(), Error> {
         let queue = TaskQueue::new(self.user.client.clone(), UNRELIABLE);
         let mut loops = JoinSet::new();
         for _ in 0..self.script.capacity {
@@ -280,10 +280,10 @@ impl WorkerProcess {
     async fn run_handler(
         &self,
         payload: &[u8],
-        (token, task, attempt): (i64, &JobId, u32),
+        (token, job, attempt): (i64, &JobId, u32),
         random: &mut Random,
     ) -> Result<Bytes, Failure> {
-        let (serial, id) = (serial(payload), (token, task.to_string()));
+        let (serial, id) = (serial(payload), (token, job.to_string()));
         self.user.check(|checks| {
             let recipes = &mut checks.recipes;
             recipes.workers.on_handler_start((serial, attempt), &id, &recipes.assignments)
@@ -298,7 +298,7 @@ impl WorkerProcess {
             }
             return Err("this worker fails everything".into());
         }
-        if TaskKind::Poison.is_kind_of(payload) || TaskKind::PoisonOnce.is_kind_of(payload) {
+        if JobKind::Poison.is_kind_of(payload) || JobKind::PoisonOnce.is_kind_of(payload) {
             sleep(Duration::from_millis(random.below(2) * random.below(100))).await;
             if self.script.host_kind == HostKind::Supervised {
                 return Err("the handler crashed its process".into());
@@ -306,7 +306,7 @@ impl WorkerProcess {
             self.user.recorder.with(|checks| checks.recipes.workers.on_crash(self.user.host.id));
             pending::<()>().await;
         }
-        let overruns = TaskKind::Overrunning.is_kind_of(payload);
+        let overruns = JobKind::Overrunning.is_kind_of(payload);
         sleep(Duration::from_millis(if overruns { 2 * LIMIT_MS } else { random.below(400) })).await;
         Ok(encode_result(serial, token).into())
     }
@@ -323,7 +323,7 @@ impl Application for WorkerProcess {
     async fn accept(&self, offer: &Assignment, random: &mut Random) -> bool {
         match self.misbehaviour {
             Misbehaviour::HangsOnOffers => pending().await,
-            Misbehaviour::StartsTasksLate => {
+            Misbehaviour::StartsJobsLate => {
                 let jitter = Duration::from_millis(random.below(200));
                 sleep(OFFER_TIMEOUT + jitter - Duration::from_millis(150)).await;
             }
@@ -333,18 +333,18 @@ impl Application for WorkerProcess {
         true
     }
 
-    async fn handle(&self, task: &Assignment, random: &mut Random) -> HandlerOutcome {
-        let run = (task.token, &task.task, task.attempt);
-        self.run_handler(&task.payload, run, random).await.map_or_else(failed, HandlerOutcome::Done)
+    async fn handle(&self, job: &Assignment, random: &mut Random) -> HandlerOutcome {
+        let run = (job.token, &job.task, job.attempt);
+        self.run_handler(&job.payload, run, random).await.map_or_else(failed, HandlerOutcome::Done)
     }
 
-    fn ignores_stop(&self, task: &Assignment) -> bool {
+    fn ignores_stop(&self, job: &Assignment) -> bool {
         self.misbehaviour == Misbehaviour::HangsInHandlers
-            || !TaskKind::Healthy.is_kind_of(&task.payload)
+            || !JobKind::Healthy.is_kind_of(&job.payload)
     }
 
-    fn on_end(&self, task: &Assignment, end: AttemptEnd) {
-        let (serial, token) = (serial(&task.payload), task.token);
+    fn on_end(&self, job: &Assignment, end: AttemptEnd) {
+        let (serial, token) = (serial(&job.payload), job.token);
         let fate = match end {
             AttemptEnd::Settled => return,
             // The supervisor has killed the handler at its time limit, which is not a fault.

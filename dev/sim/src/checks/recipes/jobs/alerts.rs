@@ -1,7 +1,7 @@
-//! Checks that each failure submits its `on_failure` task, in the same multi.
+//! Checks that each failure submits its `on_failure` job, in the same multi.
 //!
-//! A task with the key [`ALERT_KEY`] is only left out if another one was unfinished while the
-//! failing task was in its last stage. A task that has been replaced need not submit one.
+//! A job with the key [`ALERT_KEY`] is only left out if another one was unfinished while the
+//! failing job was in its last stage. A job that has been replaced need not submit one.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use pinfold_state::{TreeEvent, TreeEventKind};
 
 use super::{ALERT_KEY, JobChecks, Sequel, Stage, parse};
 
-/// The tasks with `on_failure` that one log entry fails, and whether each needs a new task.
+/// The jobs with `on_failure` that one log entry fails, and whether each needs a new job.
 pub(super) struct Failures(BTreeMap<String, bool>);
 
 impl JobChecks {
@@ -17,19 +17,19 @@ impl JobChecks {
     pub(super) fn failures(&self, events: &[TreeEvent]) -> Failures {
         let failure = |event: &TreeEvent| {
             let (name, stage) = parse(&event.path)?;
-            let task = self.tasks.get(name).filter(|task| task.call.has_on_failure)?;
-            let is_purged = match (stage, event.kind, task.mark) {
+            let job = self.jobs.get(name).filter(|job| job.call.has_on_failure)?;
+            let is_purged = match (stage, event.kind, job.mark) {
                 (Stage::Dead, TreeEventKind::Created, _) => false,
-                // The task leaves no dead letter, because an operator has already dealt with it.
+                // The job leaves no dead letter, because an operator has already dealt with it.
                 (Stage::Assigned, TreeEventKind::Deleted, Some(Sequel::Retry | Sequel::Forget)) => {
-                    self.removals.selects(name, task)
+                    self.removals.selects(name, job)
                 }
                 _ => return None,
             };
-            let mut alerts = self.tasks.values().filter(|other| other.head["key"] == ALERT_KEY);
+            let mut alerts = self.jobs.values().filter(|other| other.head["key"] == ALERT_KEY);
             let is_duplicate =
-                task.call.shares_alert && alerts.any(|it| it.was_unfinished_after(task.since));
-            let is_replaced = task.head["replace"] == true && task.lost_key_at > 0;
+                job.call.shares_alert && alerts.any(|it| it.was_unfinished_after(job.since));
+            let is_replaced = job.head["replace"] == true && job.lost_key_at > 0;
             Some((name.to_owned(), !is_purged && !is_duplicate && !is_replaced))
         };
         Failures(events.iter().filter_map(failure).collect())
@@ -37,7 +37,7 @@ impl JobChecks {
 }
 
 impl Failures {
-    /// Checks the failures that the new `on_failure` tasks of the log entry name.
+    /// Checks the failures that the new `on_failure` jobs of the log entry name.
     pub(super) fn check(&self, announced: &[String]) -> Result<(), String> {
         let distinct: BTreeSet<_> = announced.iter().collect();
         verify!(

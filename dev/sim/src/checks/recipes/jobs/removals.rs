@@ -1,4 +1,4 @@
-//! Tracks the calls with which operators delete tasks, and the queue's list of discarded tasks.
+//! Tracks the calls with which operators delete jobs, and the queue's list of discarded jobs.
 
 use std::collections::BTreeMap;
 
@@ -6,13 +6,13 @@ use pinfold_recipes::Place;
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{JobChecks, SCRAP, Stage, Task, needs_of};
+use super::{Job, JobChecks, SCRAP, Stage, needs_of};
 
-/// A call that deletes tasks.
+/// A call that deletes jobs.
 #[derive(Debug)]
 pub(crate) enum Removal {
     Forget(String),
-    /// A purge of the tasks of [`SCRAP`] that are in this state.
+    /// A purge of the jobs of [`SCRAP`] that are in this state.
     Purge(Place),
 }
 
@@ -21,20 +21,20 @@ pub(super) struct Removals {
     /// The calls in progress. A call that has failed stays, because it may still apply.
     open_calls: BTreeMap<u64, Removal>,
     calls: u64,
-    /// The first and the last task number of each range in the list of discarded tasks.
+    /// The first and the last job number of each range in the list of discarded jobs.
     discarded: Vec<[u64; 2]>,
 }
 
 impl Removals {
-    /// Notes a new header of the znode that has the list of discarded tasks.
+    /// Notes a new header of the znode that has the list of discarded jobs.
     pub(super) fn on_discards(&mut self, head: &Value) {
         self.discarded = Vec::deserialize(&head["discarded"]).unwrap_or_default();
     }
 
-    /// Returns `true` if a call in progress may delete `task` in its current state.
-    pub(super) fn selects(&self, name: &str, task: &Task) -> bool {
+    /// Returns `true` if a call in progress may delete `job` in its current state.
+    pub(super) fn selects(&self, name: &str, job: &Job) -> bool {
         self.open_calls.values().any(|removal| match removal {
-            Removal::Forget(named) => named == name && (task.is_failed() || task.result.is_some()),
+            Removal::Forget(named) => named == name && (job.is_failed() || job.result.is_some()),
             Removal::Purge(state) => {
                 let stage = match state {
                     Place::Waiting => Stage::Waiting,
@@ -42,22 +42,22 @@ impl Removals {
                     Place::Done => Stage::Done,
                     Place::Dead => Stage::Dead,
                 };
-                task.is_scrap()
-                    && if task.is_failed() { stage == Stage::Dead } else { stage == task.stage }
+                job.is_scrap()
+                    && if job.is_failed() { stage == Stage::Dead } else { stage == job.stage }
             }
         })
     }
 
-    /// Returns `true` if a client was about to delete `task` without a result, but a retry or the
-    /// task's handler came first. The task then stays in the list of discarded tasks.
-    pub(super) fn was_nearly_discarded(&self, name: &str, task: &Task) -> bool {
+    /// Returns `true` if a client was about to delete `job` without a result, but a retry or the
+    /// job's handler came first. The job then stays in the list of discarded jobs.
+    pub(super) fn was_nearly_discarded(&self, name: &str, job: &Job) -> bool {
         let number = name.trim_start_matches("t-").parse().unwrap_or(0);
-        (task.retried_at > 0 || task.is_scrap())
+        (job.retried_at > 0 || job.is_scrap())
             && self.discarded.iter().any(|[first, last]| (*first..=*last).contains(&number))
     }
 }
 
-impl Task {
+impl Job {
     fn is_scrap(&self) -> bool {
         needs_of(&self.head).any(|need| need.strip_suffix("()") == Some(SCRAP))
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::{Handling, JobChecks, Task, forward_of};
+use super::{Handling, Job, JobChecks, forward_of};
 
 /// The start of the reason with which a workflow is cancelled. Its root follows.
 const REASON: &str = "workflow of ";
@@ -39,7 +39,7 @@ fn owner_of(head: &Value) -> Option<&str> {
     (head["detached"] != true).then_some(parent)
 }
 
-impl Task {
+impl Job {
     /// Returns `true` if the handler may have parts, and has not been retried since `zxid`.
     fn has_parts_since(&self, zxid: i64) -> bool {
         self.result.is_none()
@@ -52,9 +52,9 @@ impl Task {
 impl JobChecks {
     /// Returns the jobs that fan out and have started, but have not returned. The newest is first.
     pub(crate) fn fan_outs(&self) -> Vec<String> {
-        let is_open = |task: &Task| task.token != 0 && task.has_parts_since(i64::MAX);
-        let jobs = self.tasks.iter().rev();
-        let jobs = jobs.filter(|(_, task)| task.call.handling == Handling::FanOut && is_open(task));
+        let is_open = |job: &Job| job.token != 0 && job.has_parts_since(i64::MAX);
+        let jobs = self.jobs.iter().rev();
+        let jobs = jobs.filter(|(_, job)| job.call.handling == Handling::FanOut && is_open(job));
         jobs.take(3).map(|(name, _)| name.clone()).collect()
     }
 
@@ -72,10 +72,10 @@ impl JobChecks {
         let CancelCall { root, zxid } = call;
         let mut handlers = vec![root.clone()];
         while let Some(handler) = handlers.pop() {
-            if !self.tasks.get(&handler).is_some_and(|task| task.has_parts_since(zxid)) {
+            if !self.jobs.get(&handler).is_some_and(|job| job.has_parts_since(zxid)) {
                 continue;
             }
-            for (name, part) in &self.tasks {
+            for (name, part) in &self.jobs {
                 // A part that was cancelled and retried may have lost its receipt in between.
                 let is_own = owner_of(&part.head) == Some(&handler) && part.retried_at == 0;
                 if is_own && !self.is_named(name) {
@@ -93,12 +93,11 @@ impl JobChecks {
 
     /// Returns `true` if any job has ever depended on `name`.
     fn is_named(&self, name: &str) -> bool {
-        self.tasks.keys().any(|other| self.dependencies_ever(other).any(|input| input == name))
+        self.jobs.keys().any(|other| self.dependencies_ever(other).any(|input| input == name))
     }
 
     fn dependencies_ever(&self, name: &str) -> impl Iterator<Item = &String> {
-        let inputs =
-            self.tasks.get(name).map(|task| task.call.inputs.iter().chain(&task.call.after));
+        let inputs = self.jobs.get(name).map(|job| job.call.inputs.iter().chain(&job.call.after));
         inputs.into_iter().flatten().chain(self.workflows.outputs.get(name).into_iter().flatten())
     }
 
@@ -107,7 +106,7 @@ impl JobChecks {
         let Some(handler) = owner_of(head) else { return Ok(()) };
         let stopped_at = self.workflows.stopped.get(handler);
         verify!(
-            stopped_at.is_none_or(|zxid| self.tasks[handler].retried_at > *zxid),
+            stopped_at.is_none_or(|zxid| self.jobs[handler].retried_at > *zxid),
             "{name} continues after the workflow of {handler} ended, although it is new"
         )
     }
@@ -119,8 +118,8 @@ impl JobChecks {
         reason: &Value,
         head: &Value,
     ) -> Result<(), String> {
-        if let Some(task) = self.tasks.get_mut(name) {
-            task.was_repeatable |= head["repeatable"] == true;
+        if let Some(job) = self.jobs.get_mut(name) {
+            job.was_repeatable |= head["repeatable"] == true;
         }
         let Some(root) = reason.as_str().and_then(|reason| reason.strip_prefix(REASON)) else {
             return Ok(());
@@ -139,7 +138,7 @@ impl JobChecks {
         while let Some(job) = todo.pop() {
             if seen.insert(job) {
                 todo.extend(self.dependencies_ever(job).map(String::as_str));
-                let parts = self.tasks.iter().filter(|(_, it)| owner_of(&it.head) == Some(job));
+                let parts = self.jobs.iter().filter(|(_, it)| owner_of(&it.head) == Some(job));
                 todo.extend(parts.map(|(part, _)| part.as_str()));
             }
         }

@@ -1,4 +1,4 @@
-//! Takes one task from its offer to its outcome, and stops its handler as its kind of host does.
+//! Takes one job from its offer to its outcome, and stops its handler as its kind of host does.
 //!
 //! A handler needs time to stop. A supervisor gives it the same time as `pinfold work`, and each
 //! supervised handler has a process of its own.
@@ -23,8 +23,8 @@ use crate::workload::recipes::User;
 const CANCEL_GRACE: Duration = Duration::from_secs(3);
 /// How long a supervised handler has to stop after its time limit.
 const CLEANUP_TIME: Duration = Duration::from_secs(1);
-/// How long a supervised handler has to stop if another worker may already have its task.
-const LOST_TASK_TIME: Duration = Duration::from_millis(100);
+/// How long a supervised handler has to stop if another worker may already have its job.
+const LOST_JOB_TIME: Duration = Duration::from_millis(100);
 /// The interval at which a supervisor postpones the kill of its handlers.
 const TICK: Duration = Duration::from_millis(50);
 
@@ -37,7 +37,7 @@ pub(in crate::workload::recipes) enum AttemptEnd {
     Settled,
     /// The handler was stopped because no server responded, or because its worker is stopping.
     Interrupted,
-    /// The task has timed out, was cancelled or was lost in any other way.
+    /// The job has timed out, was cancelled or was lost in any other way.
     Lost,
 }
 
@@ -61,10 +61,10 @@ pub(in crate::workload::recipes) struct RunningHandler<'a> {
 impl<'a> RunningHandler<'a> {
     pub(in crate::workload::recipes) fn start(
         user: &'a User,
-        (token, task): (i64, &JobId),
+        (token, job): (i64, &JobId),
         handler: Handler,
     ) -> RunningHandler<'a> {
-        let id = (token, task.to_string());
+        let id = (token, job.to_string());
         user.check(|checks| checks.recipes.on_handler_start(&id, handler, checks.now_ms));
         RunningHandler { user, id }
     }
@@ -76,7 +76,7 @@ impl Drop for RunningHandler<'_> {
     }
 }
 
-/// A task that a host has received.
+/// A job that a host has received.
 pub(super) struct Attempt<A> {
     pub(super) user: User,
     pub(super) config: WorkerHost,
@@ -86,7 +86,7 @@ pub(super) struct Attempt<A> {
 }
 
 impl<A: Application> Attempt<A> {
-    /// Runs the task. `revoked` receives the cause of its revocation.
+    /// Runs the job. `revoked` receives the cause of its revocation.
     pub(super) async fn run(self, revoked: oneshot::Receiver<Cause>, mut random: Random) {
         let Attempt { host, app, offer, .. } = &self;
         if !app.accept(offer, &mut random).await {
@@ -99,16 +99,16 @@ impl<A: Application> Attempt<A> {
         // The process may have been paused since the start was recorded.
         let must_wait = || self.config.kind == HostKind::InProcess && host.must_wait(&offer.task);
         let held = host.resolved(offer).zip(host.terms(offer));
-        let Some((task, terms)) = held.filter(|_| host.holds(offer) && !must_wait()) else {
+        let Some((job, terms)) = held.filter(|_| host.holds(offer) && !must_wait()) else {
             let is_released = host.release(offer).await.is_ok();
             let refused = AttemptEnd::Refused(Duration::ZERO);
             return app.on_end(offer, if is_released { refused } else { AttemptEnd::Lost });
         };
-        let ending = self.run_handler(&task, terms, revoked, &mut random).await;
+        let ending = self.run_handler(&job, terms, revoked, &mut random).await;
         self.settle(ending).await;
     }
 
-    /// Starts the attempt, and returns `false` if the worker has lost the task.
+    /// Starts the attempt, and returns `false` if the worker has lost the job.
     async fn begin(&self) -> bool {
         let Attempt { host, config, offer, .. } = self;
         if config.uses_handover {
@@ -126,8 +126,8 @@ impl<A: Application> Attempt<A> {
         match ending {
             Ending::Returned(outcome) => {
                 if matches!(outcome, HandlerOutcome::GivenBack | HandlerOutcome::Forwarded(_)) {
-                    let task = offer.task.as_str();
-                    user.recorder.with(|checks| checks.recipes.handlers.on_given_back(task));
+                    let job = offer.task.as_str();
+                    user.recorder.with(|checks| checks.recipes.handlers.on_given_back(job));
                 }
                 let is_stored = host.finish_patiently(offer, outcome).await.is_ok();
                 app.on_end(offer, if is_stored { AttemptEnd::Settled } else { AttemptEnd::Lost });
@@ -142,7 +142,7 @@ impl<A: Application> Attempt<A> {
                 app.on_end(offer, AttemptEnd::Lost);
                 drop(host.finish(offer, HandlerOutcome::StoppedWithOutput(output)).await);
             }
-            // These calls only fail if the task was revoked meanwhile.
+            // These calls only fail if the job was revoked meanwhile.
             Ending::TimedOut => {
                 app.on_end(offer, AttemptEnd::Lost);
                 drop(host.time_out(offer, "not done within the time limit".to_owned()).await);
@@ -165,7 +165,7 @@ impl<A: Application> Attempt<A> {
     /// Runs the handler until it has returned or has been killed.
     async fn run_handler(
         &self,
-        task: &Assignment,
+        job: &Assignment,
         terms: AttemptTerms,
         revoked: oneshot::Receiver<Cause>,
         random: &mut Random,
@@ -176,11 +176,11 @@ impl<A: Application> Attempt<A> {
         let kill_at_ms = is_fenced.then(|| self.run_time_ms(host.handler_deadline()));
         let (kind, capacity) = (*kind, *capacity);
         let handler = Handler { host: user.host.id, kind, capacity, outlasts_outages, kill_at_ms };
-        let running = RunningHandler::start(user, (task.token, &task.task), handler);
+        let running = RunningHandler::start(user, (job.token, &job.task), handler);
         let longest_cleanup_ms = *random.pick(&[50, 1_000, 1_000, 4_000]);
         let cleanup = Duration::from_millis(random.below(longest_cleanup_ms));
         let work = async {
-            let mut handler = pin!(app.handle(task, random));
+            let mut handler = pin!(app.handle(job, random));
             let (ending, kill_at) = tokio::select! {
                 biased;
                 stop = self.wait_for_stop(terms, revoked) => stop,
@@ -188,7 +188,7 @@ impl<A: Application> Attempt<A> {
             };
             let mut output = None;
             let stopped = async {
-                if app.ignores_stop(task) {
+                if app.ignores_stop(job) {
                     output = handler.await.output().cloned();
                 } else {
                     sleep(cleanup).await;
@@ -199,7 +199,7 @@ impl<A: Application> Attempt<A> {
             } else if timeout_at(kill_at, stopped).await.is_err()
                 && matches!(ending, Ending::TimedOut)
             {
-                host.suspect(task);
+                host.suspect(job);
             }
             match (ending, output) {
                 (Ending::Revoked(Cause::Cancelled), Some(output)) if self.is_app() => {
@@ -240,7 +240,7 @@ impl<A: Application> Attempt<A> {
             Cause::Deadline => now + CLEANUP_TIME,
             _ if terms.may_run_through_outage => now + CANCEL_GRACE,
             _ if self.host.is_in_outage() => self.host.handler_deadline(),
-            _ => now + LOST_TASK_TIME,
+            _ => now + LOST_JOB_TIME,
         };
         // A cancellation does not extend the time limit.
         let latest = overdue_at.map_or(kill_at, |at| at.max(now) + CLEANUP_TIME);

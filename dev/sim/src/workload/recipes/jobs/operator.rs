@@ -1,4 +1,4 @@
-//! Cancels, retries, replays, forgets and purges tasks at random, singly and in bulk. Also ends
+//! Cancels, retries, replays, forgets and purges jobs at random, singly and in bulk. Also ends
 //! delays, and pauses and limits a function.
 
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::checks::recipes::functions::HOOK;
 use crate::checks::recipes::jobs::{Removal, SCRAP};
 use crate::workload::recipes::{User, Waiting};
 
-/// The maximum number of tasks in a bulk repair.
+/// The maximum number of jobs in a bulk repair.
 const MAX_BULK: usize = 24;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -40,7 +40,7 @@ pub(super) async fn run((mut user, mut random): (User, Random)) {
     }
 }
 
-/// Lets the remaining tasks of the function finish.
+/// Lets the remaining jobs of the function finish.
 async fn release_function(user: &User) -> Result<(), Error> {
     user.job_queue().resume_task(HOOK).await?;
     user.job_queue().limit_task(HOOK, TaskLimit::new()).await
@@ -67,10 +67,10 @@ async fn act(user: &User, random: &mut Random) -> Result<(), Error> {
         }
         7 | 8 => {
             let causes = [Cause::Failed, Cause::Vanished, Cause::Deadline];
-            let mut tasks = queue.dead_jobs(&causes[..3 * random.below(2) as usize]).await?;
-            tasks.drain(..tasks.len().saturating_sub(MAX_BULK));
-            tasks.sort_by_cached_key(|_| random.next_u64());
-            repair(user, way, tasks).await
+            let mut jobs = queue.dead_jobs(&causes[..3 * random.below(2) as usize]).await?;
+            jobs.drain(..jobs.len().saturating_sub(MAX_BULK));
+            jobs.sort_by_cached_key(|_| random.next_u64());
+            repair(user, way, jobs).await
         }
         9 => queue.pause_task(HOOK).await,
         10 | 11 => queue.resume_task(HOOK).await,
@@ -78,13 +78,13 @@ async fn act(user: &User, random: &mut Random) -> Result<(), Error> {
         13 | 14 => queue.run_now(&recent).await.map(drop),
         _ => {
             let only_dependents = random.one_in(2);
-            let task = pick(&user.with_jobs(|jobs| jobs.dead(only_dependents)), random);
-            repair(user, way, task.into_iter().collect()).await
+            let job = pick(&user.with_jobs(|jobs| jobs.dead(only_dependents)), random);
+            repair(user, way, job.into_iter().collect()).await
         }
     }
 }
 
-/// Runs a call that deletes tasks, during which the checks allow that.
+/// Runs a call that deletes jobs, during which the checks allow that.
 async fn remove<T>(
     user: &User,
     removal: Removal,
@@ -96,20 +96,20 @@ async fn remove<T>(
     Ok(())
 }
 
-/// Replays `tasks` in one call or retries them one by one, and checks the outcome of each call.
-pub(super) async fn repair(user: &User, way: Repair, tasks: Vec<JobId>) -> Result<(), Error> {
+/// Replays `jobs` in one call or retries them one by one, and checks the outcome of each call.
+pub(super) async fn repair(user: &User, way: Repair, jobs: Vec<JobId>) -> Result<(), Error> {
     let queue = user.job_queue();
-    let calls = tasks.chunks(if way == Repair::Retry { 1 } else { MAX_BULK });
+    let calls = jobs.chunks(if way == Repair::Retry { 1 } else { MAX_BULK });
     // A distant client needs seconds for each large workflow, which could outlast the run.
-    for tasks in calls.take_while(|_| user.phase.is_busy()) {
-        let names = tasks.iter().map(JobId::to_string).collect();
+    for jobs in calls.take_while(|_| user.phase.is_busy()) {
+        let names = jobs.iter().map(JobId::to_string).collect();
         let (call, mut renamed) = (user.with_jobs(|jobs| jobs.begin_repair(names)), Vec::new());
         if way == Repair::Retry {
-            queue.retry(&tasks[0]).await?;
+            queue.retry(&jobs[0]).await?;
         } else {
-            for (task, outcome) in tasks.iter().zip(queue.replay_many(tasks).await) {
+            for (job, outcome) in jobs.iter().zip(queue.replay_many(jobs).await) {
                 match outcome {
-                    Ok(new) if new != *task => renamed.push(task.to_string()),
+                    Ok(new) if new != *job => renamed.push(job.to_string()),
                     Err(error) if !error.is(ErrorCode::NoNode) => return Err(error),
                     _ => {}
                 }

@@ -1,4 +1,4 @@
-//! Submits tasks with random options, and keeps a schedule whose tasks must not overlap.
+//! Submits jobs with random options, and keeps a schedule whose jobs must not overlap.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use crate::checks::recipes::jobs::{ALERT_KEY, Call, EDITED, Handling, JOBS, SCHE
 use crate::checks::recipes::limits::{KEYS, LimitedKey};
 use crate::workload::recipes::{User, Waiting};
 
-/// The time limit of the tasks that overrun.
+/// The time limit of the jobs that overrun.
 const TIME_LIMIT: Duration = Duration::from_millis(500);
 
 pub(super) async fn run((mut user, mut random): (User, Random), script: Script) {
@@ -37,7 +37,7 @@ pub(super) async fn run((mut user, mut random): (User, Random), script: Script) 
             submit(&user, script, &mut random).await
         };
         if let Err(error) = submitted {
-            user.recover("submitting tasks", error).await;
+            user.recover("submitting jobs", error).await;
         }
         sleep(Duration::from_millis(random.below(350))).await;
     }
@@ -68,15 +68,15 @@ async fn submit(user: &User, script: Script, random: &mut Random) -> Result<(), 
         let room = (2 + key.max_running.max(key.max_starts) as usize).saturating_sub(backlog);
         let count = if script.saturates_limits { room } else { room.min(random.one_in(8).into()) };
         for _ in 0..count {
-            // A task that waits for an input does not put its limit under pressure.
+            // A job that waits for an input does not put its limit under pressure.
             let has_inputs = script.has_workflows && random.one_in(4);
-            let (payload, options) = new_task(user, has_inputs, random);
+            let (payload, options) = new_job(user, has_inputs, random);
             batch.push((payload, options.limit(limit(key))));
         }
     }
-    batch.extend((0..random.below(3)).map(|_| new_task(user, script.has_workflows, random)));
+    batch.extend((0..random.below(3)).map(|_| new_job(user, script.has_workflows, random)));
     if random.one_in(2) {
-        batch.push(new_keyed_task(user, script, random));
+        batch.push(new_keyed_job(user, script, random));
     }
     let outputs = batch.iter().flat_map(|(payload, _)| Call::decode(payload).inputs).collect();
     match user.job_queue().submit_batch_with(batch).await {
@@ -88,7 +88,7 @@ async fn submit(user: &User, script: Script, random: &mut Random) -> Result<(), 
     }
 }
 
-/// Replaces a task with several concurrent calls, which must take effect in their order.
+/// Replaces a job with several concurrent calls, which must take effect in their order.
 async fn debounce(user: &mut User, random: &mut Random) -> Result<(), Error> {
     user.serial += 1;
     let (queue, key) = (user.job_queue(), format!("started-{:x}", user.serial));
@@ -103,7 +103,7 @@ async fn debounce(user: &mut User, random: &mut Random) -> Result<(), Error> {
     Ok(())
 }
 
-/// Replaces a task that often fails, at whatever stage it is.
+/// Replaces a job that often fails, at whatever stage it is.
 async fn edit(user: &User, random: &mut Random) -> Result<(), Error> {
     let call = Call { handling: Handling::FailOften, is_slow: random.one_in(3), ..Call::default() };
     let options = TaskOptions::new()
@@ -118,8 +118,8 @@ fn limit(&LimitedKey { name, max_running, max_starts, period_ms }: &LimitedKey) 
     KeyLimit { key: name.to_owned(), max_running, max_starts, period_ms }
 }
 
-/// Returns a task with one of a few keys. The name of a key tells the checks its lifetime.
-fn new_keyed_task(user: &User, script: Script, random: &mut Random) -> (Bytes, TaskOptions) {
+/// Returns a job with one of a few keys. The name of a key tells the checks its lifetime.
+fn new_keyed_job(user: &User, script: Script, random: &mut Random) -> (Bytes, TaskOptions) {
     let (lifetime, until) = *random.pick(&[
         ("finished", KeyUntil::Finished),
         ("finished", KeyUntil::Finished),
@@ -128,19 +128,19 @@ fn new_keyed_task(user: &User, script: Script, random: &mut Random) -> (Bytes, T
     ]);
     let replaces = until == KeyUntil::Started && random.one_in(2);
     let has_inputs = script.has_workflows && until != KeyUntil::Started;
-    let (payload, options) = new_task(user, has_inputs, random);
+    let (payload, options) = new_job(user, has_inputs, random);
     let key = format!("{lifetime}-{}", random.below(2));
     (payload, options.key(key).key_until(until).replace(replaces))
 }
 
-fn new_task(user: &User, has_inputs: bool, random: &mut Random) -> (Bytes, TaskOptions) {
+fn new_job(user: &User, has_inputs: bool, random: &mut Random) -> (Bytes, TaskOptions) {
     let mut choose = |max: u64| -> Vec<JobId> {
         let count = if has_inputs { random.below(max + 1) } else { 0 };
         (0..count).filter_map(|_| user.pick_recent(random)).collect()
     };
     let (inputs, mut after) = (choose(2), choose(1));
     if has_inputs && random.one_in(8) {
-        // Retention has probably deleted the results of these tasks.
+        // Retention has probably deleted the results of these jobs.
         let older = user.with_jobs(|jobs| jobs.newest(4 * RECENT));
         after.extend(pick(older.get(3 * RECENT..).unwrap_or_default(), random));
     }

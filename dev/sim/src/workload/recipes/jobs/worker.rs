@@ -1,4 +1,4 @@
-//! Runs handlers that fail, overrun, outlast a cancellation, and return the outputs of other tasks,
+//! Runs handlers that fail, overrun, outlast a cancellation, and return the outputs of other jobs,
 //! which can close cycles. A worker also starts some offers late and returns others.
 
 use std::future::pending;
@@ -23,18 +23,18 @@ use crate::world::phase::Phase;
 
 const FUNCTIONS: [&str; 4] = ["", "alert", SCRAP, HOOK];
 const CAPACITY: u32 = 6;
-/// How long the handler of a revoked task runs. This is longer than the master waits for the
+/// How long the handler of a revoked job runs. This is longer than the master waits for the
 /// worker's report.
 const OVERRUN: Duration = Duration::from_millis(3_500);
 /// A session timeout that lets a frozen supervisor keep its session for long after a time limit.
 const LONG_SESSION: Duration = Duration::from_secs(8);
 
-/// Runs tasks until `Phase::Closing`.
+/// Runs jobs until `Phase::Closing`.
 pub(super) async fn run((mut user, mut random): (User, Random), script: Script) {
     let kind = script.host_kind(user.number);
     while !user.phase.is_closing() {
         let worked = match kind {
-            HostKind::Claimer => claim_tasks(&user, &mut random).await,
+            HostKind::Claimer => claim_jobs(&user, &mut random).await,
             _ => deploy(&user, script, kind, &mut random).await,
         };
         if let Err(error) = worked {
@@ -80,21 +80,21 @@ async fn deploy(
     host.run(user, &Handlers { user: user.clone(), script }, replaced, random).await
 }
 
-/// Checks a task's payload, and returns its result after a while.
+/// Checks a job's payload, and returns its result after a while.
 async fn handle(
     user: &User,
-    (task, token): (&JobId, i64),
+    (job, token): (&JobId, i64),
     call: &Call,
     random: &mut Random,
 ) -> Result<Bytes, Failure> {
-    user.check(|checks| checks.recipes.jobs.check_call(task.as_str(), token, call));
+    user.check(|checks| checks.recipes.jobs.check_call(job.as_str(), token, call));
     // The longest handlers outlast a session timeout.
     let longest_ms = if call.is_slow { *random.pick(&[1_000, 8_000]) } else { 300 };
     sleep(Duration::from_millis(random.below(longest_ms))).await;
     if random.one_in(if call.handling == Handling::FailOften { 2 } else { 16 }) {
         Err("the handler failed".into())
     } else {
-        Ok(format!("\"{task}\"").into())
+        Ok(format!("\"{job}\"").into())
     }
 }
 
@@ -113,13 +113,13 @@ impl Application for Handlers {
         choice != 0
     }
 
-    async fn handle(&self, task: &Assignment, random: &mut Random) -> HandlerOutcome {
-        let (&Handlers { ref user, script }, call) = (self, Call::decode(&task.payload));
-        let outcome = handle(user, (&task.task, task.token), &call, random).await;
+    async fn handle(&self, job: &Assignment, random: &mut Random) -> HandlerOutcome {
+        let (&Handlers { ref user, script }, call) = (self, Call::decode(&job.payload));
+        let outcome = handle(user, (&job.task, job.token), &call, random).await;
         let mut outcome = outcome.map_or_else(failed, HandlerOutcome::Done);
         let mut output = None;
         if call.handling == Handling::FanOut {
-            output = fan_out(user, (&task.task, &call), random).await.ok();
+            output = fan_out(user, (&job.task, &call), random).await.ok();
             output = output.filter(|_| random.one_in(2));
             outcome = failed("the handler failed after it had submitted its parts".into());
         } else if script.has_workflows && random.one_in(6) {
@@ -127,26 +127,26 @@ impl Application for Handlers {
         }
         if call.handling == Handling::CancelAndContinue && user.phase.is_busy() {
             let _repairing = Waiting::begin(&user.recorder, "the last retry");
-            // If the session has ended, the task simply finishes.
-            drop(user.job_queue().cancel(&task.task, "").await);
+            // If the session has ended, the job simply finishes.
+            drop(user.job_queue().cancel(&job.task, "").await);
             let way = *random.pick(&[Repair::Retry, Repair::Replay]);
-            drop(repair(user, way, vec![task.task.clone()]).await);
+            drop(repair(user, way, vec![job.task.clone()]).await);
         }
         if matches!(call.handling, Handling::Overrun | Handling::CancelAndContinue) {
             sleep(OVERRUN).await;
         }
         if let Some(output) = &output {
-            user.with_jobs(|jobs| jobs.on_output(task.task.as_str(), output.to_string()));
+            user.with_jobs(|jobs| jobs.on_output(job.task.as_str(), output.to_string()));
         }
         output.map_or(outcome, HandlerOutcome::Forwarded)
     }
 
-    fn ignores_stop(&self, task: &Assignment) -> bool {
-        !matches!(Call::decode(&task.payload).handling, Handling::Finish | Handling::FailOften)
+    fn ignores_stop(&self, job: &Assignment) -> bool {
+        !matches!(Call::decode(&job.payload).handling, Handling::Finish | Handling::FailOften)
     }
 }
 
-async fn claim_tasks(user: &User, random: &mut Random) -> Result<(), Error> {
+async fn claim_jobs(user: &User, random: &mut Random) -> Result<(), Error> {
     let queue = user.job_queue();
     let options = WorkerOptions::new(worker_id(user), 1).with_functions(FUNCTIONS);
     loop {

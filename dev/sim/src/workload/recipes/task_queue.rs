@@ -1,7 +1,7 @@
 //! Workloads for the task queues.
 //!
-//! Submitters create tasks, masters assign them and workers run them. On the queue without a
-//! master, claimers take the tasks directly.
+//! Submitters create jobs, masters assign them and workers run them. On the queue without a master,
+//! claimers take the jobs directly.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,27 +20,27 @@ use crate::Random;
 use crate::checks::payload::{Serial, encode_result, last_u64};
 use crate::world::phase::Phase;
 
-/// The deadline for tasks that have one, in milliseconds. Some tasks deliberately take longer, so
+/// The deadline for jobs that have one, in milliseconds. Some jobs deliberately take longer, so
 /// that they are reclaimed.
 const DEADLINE: Duration = Duration::from_millis(700);
 
-/// The number of tasks that a client claims and runs concurrently.
+/// The number of jobs that a client claims and runs concurrently.
 const CONCURRENCY: usize = 2;
 
-/// The name of an ability that a task can require. Only client 0 offers this ability, through its
+/// The name of an ability that a job can require. Only client 0 offers this ability, through its
 /// worker and its claimers.
 const ABILITY: &str = "press";
-/// The number of urgent tasks that `starve` keeps in flight.
-const URGENT_TASKS: usize = 8;
+/// The number of urgent jobs that `starve` keeps in flight.
+const URGENT_JOBS: usize = 8;
 /// The latest start time at which a client still runs `starve`. After a later start, the run could
-/// end before the low-priority task is assigned.
+/// end before the low-priority job is assigned.
 pub(super) const STARVE_UNTIL_MS: u64 = 2_000;
 
 fn abilities(user: &User) -> Vec<String> {
     Vec::from_iter((user.number == 0).then(|| ABILITY.to_owned()))
 }
 
-/// The ID of a submitted task, and a handle that completes when the task has finished.
+/// The ID of a submitted job, and a handle that completes when the job has finished.
 type Submitted = (JobId, JoinHandle<()>);
 
 fn options(random: &mut Random) -> TaskOptions {
@@ -64,24 +64,23 @@ fn options(random: &mut Random) -> TaskOptions {
     options
 }
 
-/// Repeatedly submits tasks and checks their outcomes. Some of the tasks are cancelled.
+/// Repeatedly submits jobs and checks their outcomes. Some of the jobs are cancelled.
 pub(super) async fn submit((mut user, mut random): (User, Random), root: &'static str) {
     while user.phase.is_busy() {
         let submitted = user.submit_one(root, options(&mut random)).await;
-        if let Some((task, _)) = submitted.filter(|_| random.one_in(12)) {
+        if let Some((job, _)) = submitted.filter(|_| random.one_in(12)) {
             let queue = TaskQueue::new(user.client.clone(), root);
-            let _ = queue.cancel(&task, "not wanted any more").await;
+            let _ = queue.cancel(&job, "not wanted any more").await;
         }
         sleep(Duration::from_millis(random.below(700))).await;
     }
 }
 
-/// Tests that urgent tasks cannot starve a low-priority task. This function submits one
-/// low-priority task, and keeps submitting urgent tasks until the low-priority task finishes. If it
-/// never finishes, the final check reports a violation.
+/// Tests that urgent jobs cannot starve a low-priority job. This function submits one low-priority
+/// job, and keeps submitting urgent jobs until the low-priority job finishes. If it never finishes,
+/// the final check reports a violation.
 pub(super) async fn starve((mut user, _): (User, Random), root: &'static str) {
-    // Limit the low-priority task to a single attempt. The run could end before a retry is
-    // assigned.
+    // Limit the low-priority job to a single attempt. The run could end before a retry is assigned.
     let options = |priority| TaskOptions::new().priority(priority).needs([ABILITY]);
     let mut urgent = JoinSet::new();
     let mut low_priority = None;
@@ -94,7 +93,7 @@ pub(super) async fn starve((mut user, _): (User, Random), root: &'static str) {
             Some((_, end)) => drop(urgent.spawn(end)),
             None => continue,
         }
-        if urgent.len() >= URGENT_TASKS {
+        if urgent.len() >= URGENT_JOBS {
             urgent.join_next().await;
         }
     }
@@ -125,7 +124,7 @@ pub(super) async fn run_master(
     }
 }
 
-/// Runs a worker that processes the tasks assigned by the master, until `Phase::Closing`.
+/// Runs a worker that processes the jobs assigned by the master, until `Phase::Closing`.
 pub(super) async fn run_worker((mut user, mut random): (User, Random)) {
     let mut options = WorkerOptions::new(format!("w{}", user.number), 1 + random.below(4) as u32);
     options.abilities = abilities(&user);
@@ -161,7 +160,7 @@ pub(super) async fn run_worker((mut user, mut random): (User, Random)) {
     }
 }
 
-/// Claims and runs tasks from the queue that has no master, until `Phase::Closing`.
+/// Claims and runs jobs from the queue that has no master, until `Phase::Closing`.
 pub(super) async fn run_claimers((mut user, mut random): (User, Random)) {
     while !user.phase.is_closing() {
         let queue = TaskQueue::new(user.client.clone(), CLAIMS);
@@ -176,13 +175,13 @@ pub(super) async fn run_claimers((mut user, mut random): (User, Random)) {
         };
         claimers.shutdown().await;
         if let Some(Ok(error)) = ended {
-            user.recover("claiming a task", error).await;
+            user.recover("claiming a job", error).await;
         }
     }
 }
 
 impl User {
-    /// Submits a task and waits for its outcome in the background. Returns `None` if submission
+    /// Submits a job and waits for its outcome in the background. Returns `None` if submission
     /// fails.
     async fn submit_one(&mut self, root: &'static str, options: TaskOptions) -> Option<Submitted> {
         self.serial += 1;
@@ -190,28 +189,30 @@ impl User {
         let queue = TaskQueue::new(self.client.clone(), root);
         let payload = Bytes::copy_from_slice(&serial.to_be_bytes());
         match queue.submit_with(payload, options).await {
-            Ok(task) => {
-                let end = tokio::spawn(self.clone().await_outcome(root, task.clone(), serial));
-                Some((task, end))
+            Ok(job) => {
+                let end = tokio::spawn(self.clone().await_outcome(root, job.clone(), serial));
+                Some((job, end))
             }
             Err(error) => {
-                self.recover("submitting a task", error).await;
+                self.recover("submitting a job", error).await;
                 None
             }
         }
     }
 
-    /// Waits for the outcome of a task and checks it, opening new sessions as needed.
-    async fn await_outcome(mut self, root: &str, task: JobId, serial: Serial) {
-        let waiting = Waiting::begin(&self.recorder, "a task to finish");
+    /// Waits for the outcome of a job and checks it, opening new sessions as needed.
+    async fn await_outcome(mut self, root: &str, job: JobId, serial: Serial) {
+        let waiting = Waiting::begin(&self.recorder, "a job to finish");
         loop {
             let queue = TaskQueue::new(self.client.clone(), root);
-            match queue.result(&task).await {
+            match queue.result(&job).await {
                 Ok(outcome) => {
                     let result = outcome.result.ok();
                     let result = result.map(|data| last_u64(&data, 1).unwrap_or_default());
-                    let name = format!("{root}/{task}");
-                    self.check(|checks| checks.recipes.tasks.check_result(&name, serial, result));
+                    let name = format!("{root}/{job}");
+                    self.check(|checks| {
+                        checks.recipes.task_queue.check_result(&name, serial, result)
+                    });
                     return drop(waiting);
                 }
                 Err(error) => self.recover("waiting for a result", error).await,
@@ -219,7 +220,7 @@ impl User {
         }
     }
 
-    /// Runs an assigned task for a random time, and then completes, fails or releases it.
+    /// Runs an assigned job for a random time, and then completes, fails or releases it.
     async fn run_assigned(self, worker: Arc<Worker>, assigned: Assignment, mut random: Random) {
         let serial = last_u64(&assigned.payload, 0).unwrap_or_default();
         sleep(duration(&mut random)).await;
@@ -235,7 +236,7 @@ impl User {
         self.check_commit(QUEUE, &assigned.task, assigned.token, result);
     }
 
-    /// Claims and runs tasks one at a time until claiming fails, and returns that error.
+    /// Claims and runs jobs one at a time until claiming fails, and returns that error.
     async fn run_claimer(self, queue: TaskQueue, mut random: Random) -> Error {
         let (name, abilities) = (format!("c{}", self.number), abilities(&self));
         loop {
@@ -259,14 +260,14 @@ impl User {
         self.check_commit(CLAIMS, &claim.job, claim.token(), result);
     }
 
-    /// Checks the result of an attempt to complete a task.
-    fn check_commit(&self, root: &str, task: &JobId, token: i64, result: Result<(), Error>) {
-        let name = format!("{root}/{task}");
-        self.check(|checks| checks.recipes.tasks.commits.check_result(&name, token, result));
+    /// Checks the result of an attempt to complete a job.
+    fn check_commit(&self, root: &str, job: &JobId, token: i64, result: Result<(), Error>) {
+        let name = format!("{root}/{job}");
+        self.check(|checks| checks.recipes.task_queue.commits.check_result(&name, token, result));
     }
 }
 
-/// Returns a random task duration, which is usually shorter than `DEADLINE`.
+/// Returns a random job duration, which is usually shorter than `DEADLINE`.
 fn duration(random: &mut Random) -> Duration {
     if random.one_in(12) { 3 * DEADLINE } else { Duration::from_millis(random.below(250)) }
 }

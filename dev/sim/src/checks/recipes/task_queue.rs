@@ -1,7 +1,7 @@
-//! Checks the life cycle of tasks.
+//! Checks the life cycle of jobs.
 //!
-//! At every zxid, each task has exactly one znode. A task ends either as a single dead letter or as
-//! a single result, which must be committed under its current assignment. The outcomes reported to
+//! At every zxid, each job has exactly one znode. A job ends either as a single dead letter or as a
+//! single result, which must be committed under its current assignment. The outcomes reported to
 //! workers and submitters must match the log.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,10 +16,10 @@ use crate::checks::recipes::schedules::SCHEDULED;
 use crate::checks::recipes::shards::ROUTED;
 use crate::checks::recipes::submits::SUBMITS;
 
-/// The root of the task queue that runs out of room. Retention deletes its finished tasks.
+/// The root of the task queue that runs out of room. Retention deletes its finished jobs.
 pub(crate) const FULL: &str = "/full";
 
-/// The stage of a task, as determined by the parent of its znode.
+/// The stage of a job, as determined by the parent of its znode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Waiting,
@@ -28,14 +28,14 @@ enum Stage {
     DeadLetters,
 }
 
-/// Parses the path of a task znode and returns the task's name and stage. The name is prefixed with
-/// the task's queue.
+/// Parses the path of a job znode and returns the job's name and stage. The name is prefixed with
+/// the job's queue.
 ///
-/// Returns `None` if the znode is not a task. Also returns `None` for the queues that are
-/// checked separately.
+/// Returns `None` if the znode is not a job. Also returns `None` for the queues that are checked
+/// separately.
 fn parse(path: &str) -> Option<(String, Stage)> {
-    let (parent, task) = path.rsplit_once('/')?;
-    let is_task = task.strip_prefix("t-")?.bytes().all(|byte| byte.is_ascii_digit());
+    let (parent, job) = path.rsplit_once('/')?;
+    let is_job = job.strip_prefix("t-")?.bytes().all(|byte| byte.is_ascii_digit());
     let (grandparent, name) = parent.rsplit_once('/')?;
     let (root, stage) = match name {
         "tasks" => (grandparent, Stage::Waiting),
@@ -43,24 +43,24 @@ fn parse(path: &str) -> Option<(String, Stage)> {
         "dead" => (grandparent, Stage::DeadLetters),
         _ => (grandparent.strip_suffix("/assign")?, Stage::Assigned),
     };
-    (is_task && ![SCHEDULED, JOBS, SUBMITS, ROUTED, DEPLOYED].contains(&root))
-        .then(|| (format!("{root}/{task}"), stage))
+    (is_job && ![SCHEDULED, JOBS, SUBMITS, ROUTED, DEPLOYED].contains(&root))
+        .then(|| (format!("{root}/{job}"), stage))
 }
 
 #[derive(Default)]
-struct Task {
-    /// The znodes that represent this task. After each log entry, the task must have exactly one
+struct Job {
+    /// The znodes that represent this job. After each log entry, the job must have exactly one
     /// znode.
     znodes: BTreeSet<(Stage, String)>,
     serial: Serial,
-    /// The fencing token of the current assignment, or `None` while the task is waiting.
+    /// The fencing token of the current assignment, or `None` while the job is waiting.
     token: Option<i64>,
 }
 
-/// The state of every task across all queues.
+/// The state of every job across all queues.
 #[derive(Default)]
-pub(crate) struct Tasks {
-    by_name: BTreeMap<String, Task>,
+pub(crate) struct TaskQueueChecks {
+    by_name: BTreeMap<String, Job>,
     names: BTreeMap<Serial, String>,
     /// The committed results and the assignments that produced them.
     pub(crate) commits: ExactlyOnce,
@@ -70,11 +70,10 @@ pub(crate) struct Tasks {
     started: BTreeSet<(Serial, u32)>,
 }
 
-impl Tasks {
-    /// Returns the number of tasks that have a result or a dead letter.
+impl TaskQueueChecks {
+    /// Returns the number of jobs that have a result or a dead letter.
     pub(crate) fn finished(&self) -> u64 {
-        let is_finished =
-            |task: &&Task| task.znodes.iter().all(|(stage, _)| *stage >= Stage::Results);
+        let is_finished = |job: &&Job| job.znodes.iter().all(|(stage, _)| *stage >= Stage::Results);
         self.by_name.values().filter(is_finished).count() as u64
     }
 
@@ -82,7 +81,7 @@ impl Tasks {
     /// Call this only in a run without faults.
     pub(crate) fn on_handler_start(&mut self, serial: Serial, failures: u32) -> Result<(), String> {
         let is_new = self.started.insert((serial, failures));
-        verify!(is_new, "the handler of task {serial:#x} ran again")
+        verify!(is_new, "the handler of job {serial:#x} ran again")
     }
 
     /// Processes the tree events produced by a single log entry.
@@ -113,11 +112,11 @@ impl Tasks {
             touched.insert(name);
         }
         for name in touched {
-            let Some(task) = self.by_name.get(&name) else { continue };
-            if task.znodes.len() != 1 {
-                let paths: Vec<&str> = task.znodes.iter().map(|(_, path)| path.as_str()).collect();
+            let Some(job) = self.by_name.get(&name) else { continue };
+            if job.znodes.len() != 1 {
+                let paths: Vec<&str> = job.znodes.iter().map(|(_, path)| path.as_str()).collect();
                 return Err(format!(
-                    "task {name} is at {paths:?} as of {zxid:#x}, expected one path"
+                    "job {name} is at {paths:?} as of {zxid:#x}, expected one path"
                 ));
             }
         }
@@ -131,27 +130,27 @@ impl Tasks {
         zxid: i64,
         data: &[u8],
     ) -> Result<(), String> {
-        let task = self.by_name.entry(name.to_owned()).or_default();
+        let job = self.by_name.entry(name.to_owned()).or_default();
         match stage {
             Stage::Waiting => {
-                (task.token, task.serial) = (None, last_u64(data, 0).unwrap_or_default());
-                let known = self.names.insert(task.serial, name.to_owned());
+                (job.token, job.serial) = (None, last_u64(data, 0).unwrap_or_default());
+                let known = self.names.insert(job.serial, name.to_owned());
                 if let Some(other) = known.filter(|other| other != name) {
-                    return Err(format!("a task was submitted twice, as {other} and {name}"));
+                    return Err(format!("a job was submitted twice, as {other} and {name}"));
                 }
             }
-            Stage::Assigned => task.token = Some(zxid),
+            Stage::Assigned => job.token = Some(zxid),
             Stage::Results => {
                 let token = last_u64(data, 0).map(|token| token as i64);
-                if token != task.token {
-                    let assigned = task.token;
+                if token != job.token {
+                    let assigned = job.token;
                     return Err(format!(
                         "the result of {name} was committed for assignment {token:x?}, but the \
                          current assignment is {assigned:x?}"
                     ));
                 }
-                if last_u64(data, 1) != Some(task.serial) {
-                    return Err(format!("the result of {name} belongs to a different task"));
+                if last_u64(data, 1) != Some(job.serial) {
+                    return Err(format!("the result of {name} belongs to a different job"));
                 }
                 self.commits.on_commit(name, token.unwrap_or_default())?;
             }
@@ -161,14 +160,14 @@ impl Tasks {
     }
 
     /// Checks the outcome that a submitter received. `result` is the serial number found in the
-    /// task's result, or `None` if the task became a dead letter.
+    /// job's result, or `None` if the job became a dead letter.
     pub(crate) fn check_result(
         &self,
         name: &str,
         serial: Serial,
         result: Option<Serial>,
     ) -> Result<(), String> {
-        let expected = match self.by_name.get(name).and_then(|task| task.znodes.first()) {
+        let expected = match self.by_name.get(name).and_then(|job| job.znodes.first()) {
             Some((Stage::Results, _)) => Some(serial),
             Some((Stage::DeadLetters, _)) => None,
             other => return Err(format!("{name} was reported as finished but is at {other:?}")),
@@ -176,14 +175,14 @@ impl Tasks {
         verify!(result == expected, "{name} returned result {result:x?}, expected {expected:x?}")
     }
 
-    /// Checks that every task has finished by the end of the run.
+    /// Checks that every job has finished by the end of the run.
     pub(crate) fn check_end(&self) -> Result<(), String> {
-        let znodes = self.by_name.values().flat_map(|task| &task.znodes);
+        let znodes = self.by_name.values().flat_map(|job| &job.znodes);
         let mut open = znodes.filter(|(stage, _)| *stage < Stage::Results);
         match open.next() {
             Some((_, path)) => {
                 let count = 1 + open.count();
-                Err(format!("{count} tasks never finished, including {path}"))
+                Err(format!("{count} jobs never finished, including {path}"))
             }
             None => Ok(()),
         }
@@ -195,7 +194,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parse_returns_task_name_and_stage() {
+    fn parse_returns_job_name_and_stage() {
         assert_eq!(parse("/q/tasks/t-07"), Some(("/q/t-07".to_owned(), Stage::Waiting)));
         assert_eq!(parse("/q/assign/w1/t-07"), Some(("/q/t-07".to_owned(), Stage::Assigned)));
         assert_eq!(parse("/q/results/t-07"), Some(("/q/t-07".to_owned(), Stage::Results)));
