@@ -120,7 +120,7 @@ public class Client private constructor(
 
     /**
      * Closes the session. The server deletes the session's ephemeral znodes, which releases this
-     * client's locks, leadership and tasks. Blocks the calling thread until the session is closed.
+     * client's locks, leadership and jobs. Blocks the calling thread until the session is closed.
      * This function is idempotent.
      *
      * A block that runs under a [Leadership] or in [Partitioner.own] is cancelled, and keeps its

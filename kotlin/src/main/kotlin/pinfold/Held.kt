@@ -97,8 +97,8 @@ public open class Held internal constructor(
     }
 
     /**
-     * Runs an [operation] that releases the resource as a side effect, such as completing a task.
-     * If [operation] succeeds, the resource is reported as released rather than lost.
+     * Runs an [operation] that releases the resource as a side effect, such as completing a job. If
+     * [operation] succeeds, the resource is reported as released rather than lost.
      */
     internal suspend fun endWith(operation: suspend () -> Unit) {
         loss.isEnding = true

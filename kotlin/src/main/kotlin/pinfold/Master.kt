@@ -33,30 +33,30 @@ public sealed interface MasterEvent {
         public val worker: String,
     ) : MasterEvent
 
-    /** A worker stopped or lost its session. Its tasks are reassigned to other workers. */
+    /** A worker stopped or lost its session. Its jobs are reassigned to other workers. */
     public data class WorkerLeft(
         public val worker: String,
     ) : MasterEvent
 
-    /** A task was assigned to a worker. */
+    /** A job was assigned to a worker. */
     public data class TaskAssigned(
         public val task: String,
         public val worker: String,
     ) : MasterEvent
 
-    /** A task was taken back from a worker that left or missed a deadline. */
+    /** A job was taken back from a worker that left or missed a deadline. */
     public data class TaskReassigned(
         public val task: String,
         public val worker: String,
     ) : MasterEvent
 
-    /** The result of a task was committed. */
+    /** The result of a job was committed. */
     public data class TaskCompleted(
         public val task: String,
         public val worker: String,
     ) : MasterEvent
 
-    /** A task failed permanently and became a dead letter. */
+    /** A job failed permanently and became a dead letter. */
     public data class TaskDead(
         public val task: String,
         public val reason: String,
@@ -75,15 +75,15 @@ public sealed interface MasterEvent {
 }
 
 /**
- * A function that chooses a worker for a task and returns the worker's ID.
+ * A function that chooses a worker for a job and returns the worker's ID.
  *
- * If the function returns `null`, the task stays unassigned. The master tries again when one of the
+ * If the function returns `null`, the job stays unassigned. The master tries again when one of the
  * given `workers` changes or a new worker becomes available.
  */
 public typealias Strategy = suspend (task: WaitingTask, workers: List<FreeWorker>) -> String?
 
 /**
- * A master, which assigns the waiting tasks of a task queue to workers.
+ * A master, which assigns the waiting jobs of a task queue to workers.
  *
  * Any number of masters can run at the same time, and they elect one leader. If the leader fails,
  * another master takes over. The new leader recovers the complete state from the znodes.
@@ -119,15 +119,15 @@ public class Master private constructor(
          * candidate, without waiting for it to be elected.
          *
          * @param id The ID of this master. If empty, a unique ID is generated.
-         * @param maxAttempts The maximum number of attempts for tasks that do not set their own
+         * @param maxAttempts The maximum number of attempts for jobs that do not set their own
          *   limit.
-         * @param strategy The built-in strategy for choosing a worker for each task.
+         * @param strategy The built-in strategy for choosing a worker for each job.
          * @param keepResults The age at which the master deletes a result. Zero keeps results
          *   forever.
          * @param keepDead The age at which the master deletes a dead letter. Zero keeps dead
          *   letters forever.
          * @param choose A custom strategy, which overrides [strategy]. If it throws, the exception
-         *   is logged and the task keeps waiting.
+         *   is logged and the job keeps waiting.
          */
         public suspend fun start(
             client: Client,
@@ -178,7 +178,7 @@ public class Master private constructor(
     }
 }
 
-/** Calls the application's [Strategy] whenever the master needs a worker for a task. */
+/** Calls the application's [Strategy] whenever the master needs a worker for a job. */
 private class StrategyRunner(
     private val session: Session,
     private val broadcaster: EventBroadcaster<MasterEvent>,

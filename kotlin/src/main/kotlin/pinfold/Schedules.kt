@@ -10,8 +10,8 @@ import pinfold.internal.scheduleRun
 import kotlin.time.Duration
 
 /**
- * The schedules that submit recurring tasks to the task queue at [root]. The leading [Master]
- * submits exactly one task each time a schedule is due.
+ * The schedules that submit recurring jobs to the task queue at [root]. The leading [Master]
+ * submits exactly one job each time a schedule is due.
  */
 public class Schedules(
     client: Client,
@@ -29,7 +29,7 @@ public class Schedules(
      * @param cron A cron expression with five fields (minute, hour, day of month, month and day of
      *   week), or one of `@hourly`, `@daily`, `@weekly`, `@monthly` and `@yearly`.
      * @param zone The time zone for [cron], such as `Europe/Berlin`. If empty, UTC is used.
-     * @param every The interval between tasks. Must be at least 100 ms, or zero when using [cron].
+     * @param every The interval between jobs. Must be at least 100 ms, or zero when using [cron].
      * @param missed The policy for runs that were missed because no master was available.
      */
     public suspend fun add(
@@ -48,7 +48,7 @@ public class Schedules(
     /**
      * Adds a schedule like the other form of [add].
      *
-     * @param skipOverlap Whether to skip a run while the task of the previous run is waiting,
+     * @param skipOverlap Whether to skip a run while the job of the previous run is waiting,
      *   running or waiting for a retry.
      */
     public suspend fun add(
@@ -70,20 +70,20 @@ public class Schedules(
     public suspend fun list(): List<Schedule> = session.scheduleList(root)
 
     /**
-     * Removes a schedule and returns `true` if it existed. Tasks that were already submitted are
-     * not affected.
+     * Removes a schedule and returns `true` if it existed. Jobs that were already submitted are not
+     * affected.
      */
     public suspend fun remove(name: String): Boolean = session.scheduleRemove(root, name)
 
-    /** Pauses a schedule. The master submits no tasks for the schedule until it is resumed. */
+    /** Pauses a schedule. The master submits no jobs for the schedule until it is resumed. */
     public suspend fun pause(name: String): Unit = session.schedulePause(root, name)
 
     /** Resumes a paused schedule. Runs that were due during the pause are skipped. */
     public suspend fun resume(name: String): Unit = session.scheduleResume(root, name)
 
     /**
-     * Submits the schedule's task immediately, in addition to the regular runs, and returns the
-     * task's ID.
+     * Submits the schedule's job immediately, in addition to the regular runs, and returns the
+     * job's ID.
      */
     public suspend fun run(name: String): String = session.scheduleRun(root, name)
 }

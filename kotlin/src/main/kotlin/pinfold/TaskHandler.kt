@@ -8,16 +8,16 @@ import kotlin.coroutines.CoroutineContext
 import kotlin.coroutines.coroutineContext
 
 /**
- * A function that processes a task and returns its result. Returning `null` commits an empty
- * result. The attempt fails if the handler throws anything or cancels its own coroutine.
+ * A function that processes a job and returns its result. Returning `null` commits an empty result.
+ * The attempt fails if the handler throws anything or cancels its own coroutine.
  *
- * If the worker loses the task, the handler is cancelled. A worker cannot commit the result of a
- * task that it has lost. The handler occupies a slot of the worker until its coroutine completes.
+ * If the worker loses the job, the handler is cancelled. A worker cannot commit the result of a job
+ * that it has lost. The handler occupies a slot of the worker until its coroutine completes.
  */
 public typealias TaskHandler = suspend (Assignment) -> ByteArray?
 
 /**
- * Thrown by a [TaskHandler] when retrying cannot help. The task becomes a dead letter immediately.
+ * Thrown by a [TaskHandler] when retrying cannot help. The job becomes a dead letter immediately.
  */
 public class FatalException(
     message: String,
@@ -25,43 +25,43 @@ public class FatalException(
 ) : Exception(message, cause)
 
 /**
- * Thrown by a [TaskHandler] to return its task to the queue for other workers. The attempt is not
+ * Thrown by a [TaskHandler] to return its job to the queue for other workers. The attempt is not
  * counted.
  */
 public class GiveBackException(
     message: String = "the handler returned the job to the queue",
 ) : Exception(message)
 
-/** A task that has been assigned to a [Worker]. */
+/** A job that has been assigned to a [Worker]. */
 public class Assignment internal constructor(
     private val session: Session,
     private val worker: Long,
     event: RecipeEvent,
 ) {
-    /** The ID of the task. */
+    /** The ID of the job. */
     public val task: String = event.task
 
-    /** The payload of the task. */
+    /** The payload of the job. */
     public val payload: ByteArray = event.payload
 
     /** The attempt number, starting at 1. */
     public val attempt: Int = event.attempt
 
-    /** The fencing token, which increases with each assignment. Other tasks can share it. */
+    /** The fencing token, which increases with each assignment. Other jobs can share it. */
     public val token: Long = event.token
 
-    /** The name of the task's handler, or empty if the task is unnamed. */
+    /** The name of the job's handler, or empty if the job is unnamed. */
     public val name: String = event.item
 
-    /** Whether this worker still owns the task, judging by the local clock. */
+    /** Whether this worker still owns the job, judging by the local clock. */
     public val isHeld: Boolean get() = session.native.holdsTask(worker, task, token)
 
     /**
-     * Reports progress on the task. The report also counts as a heartbeat. Frequent reports are
+     * Reports progress on the job. The report also counts as a heartbeat. Frequent reports are
      * coalesced, and only the newest one is written.
      *
      * @param data Application-defined progress data, up to 16 KiB.
-     * @throws ClaimLostException if this worker has lost the task.
+     * @throws ClaimLostException if this worker has lost the job.
      */
     public suspend fun progress(data: ByteArray): Unit =
         session.workerProgress(worker, task, data, token)
@@ -70,8 +70,8 @@ public class Assignment internal constructor(
 }
 
 /**
- * A context element that marks the coroutines of a worker's task handlers. The marker lets us
- * detect the deadlock in which a handler waits for its own task to finish.
+ * A context element that marks the coroutines of a worker's job handlers. The marker lets us detect
+ * the deadlock in which a handler waits for its own job to finish.
  */
 internal class HandlerMarker(
     private val session: Session,
@@ -88,9 +88,9 @@ internal class HandlerMarker(
 
     companion object Key : CoroutineContext.Key<HandlerMarker> {
         /**
-         * Throws [WouldDeadlockException] if a task handler is about to wait for itself.
-         * [isAwaited] receives the calling handler's marker, and returns `true` if the wait
-         * includes that handler. Does nothing if the caller is not a handler.
+         * Throws [WouldDeadlockException] if a job handler is about to wait for itself. [isAwaited]
+         * receives the calling handler's marker, and returns `true` if the wait includes that
+         * handler. Does nothing if the caller is not a handler.
          */
         suspend fun checkNoDeadlock(isAwaited: (HandlerMarker) -> Boolean) {
             if (coroutineContext[HandlerMarker]?.let(isAwaited) != true) return
