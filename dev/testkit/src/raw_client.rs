@@ -6,16 +6,13 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use pinfold_proto::records::{
-    ConnectRequest, CreateResponse, ExistsRequest, GetChildrenRequest, GetDataRequest,
-    GetDataResponse, StatResponse, WhoAmIResponse,
-};
+use pinfold_proto::records::{ConnectRequest, ExistsRequest, GetChildrenRequest, WhoAmIResponse};
 use pinfold_proto::{ErrorCode, MultiOp, MultiOpResult, OpCode, Stat, WatcherEvent, jute};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::wire::{
-    self, Connection, ConnectionError, Reply, Session, create, delete, handshake, multi, set,
+    self, Call, Connection, ConnectionError, Reply, Session, delete, handshake, multi,
 };
 
 /// The timeout for every wait on the server. The value is generous, so a timeout indicates a real
@@ -117,19 +114,23 @@ impl RawClient {
 
     /// Sends a request, asserts that it succeeds, and returns the decoded response.
     pub fn ask<R: DeserializeOwned>(&mut self, op: OpCode, record: &impl Serialize) -> R {
-        let reply = self.call(op, record);
-        assert_eq!(reply.err, 0, "{op:?}: {:?}", reply.code());
-        reply.record().unwrap()
+        self.run(&Call::new(op, record))
+    }
+
+    fn run<T>(&mut self, call: &Call<T>) -> T {
+        let reply = self.call_raw(call.op.code(), &call.body);
+        assert_eq!(reply.err, 0, "{:?}: {:?}", call.op, reply.code());
+        (call.decode)(&reply).unwrap()
     }
 
     /// Creates a persistent znode and returns its path.
     pub fn create(&mut self, path: &str, data: &str) -> String {
-        self.ask::<CreateResponse>(OpCode::Create, &create(path, data, 0)).path
+        self.run(&Call::create(path, data, 0))
     }
 
     /// Creates an empty znode with ZooKeeper's create `flags` and returns its path.
     pub fn create_mode(&mut self, path: &str, flags: i32) -> String {
-        self.ask::<CreateResponse>(OpCode::Create, &create(path, "", flags)).path
+        self.run(&Call::create(path, "", flags))
     }
 
     /// Deletes an existing znode.
@@ -139,20 +140,17 @@ impl RawClient {
 
     /// Sets the data of an existing znode and returns its new stat.
     pub fn set(&mut self, path: &str, data: &str) -> Stat {
-        self.ask::<StatResponse>(OpCode::SetData, &set(path, data, -1)).stat
+        self.run(&Call::set(path, data))
     }
 
     /// Returns the data and the stat of an existing znode.
     pub fn get(&mut self, path: &str, watch: bool) -> (Option<Bytes>, Stat) {
-        let request = GetDataRequest { path: path.into(), watch };
-        let response: GetDataResponse = self.ask(OpCode::GetData, &request);
-        (response.data, response.stat)
+        self.run(&Call::get(path, watch))
     }
 
     /// Returns the stat of an existing znode.
     pub fn stat(&mut self, path: &str) -> Stat {
-        let request = ExistsRequest { path: path.into(), watch: false };
-        self.ask::<StatResponse>(OpCode::Exists, &request).stat
+        self.run(&Call::stat(path))
     }
 
     /// Sends an `exists` request and returns the error code of the reply.
@@ -188,6 +186,6 @@ impl RawClient {
 
     /// Removes all queued watch events and returns their types and paths.
     pub fn take_events(&mut self) -> Vec<(i32, String)> {
-        self.session.events.drain(..).map(|(_, event)| (event.kind, event.path)).collect()
+        self.session.take_events()
     }
 }

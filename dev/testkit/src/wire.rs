@@ -4,10 +4,12 @@
 //! Failures are returned as errors. [`RawClient`](crate::RawClient) is a wrapper that panics
 //! instead.
 
+mod call;
 mod connection;
 mod requests;
 mod session;
 
+pub use call::Call;
 pub use connection::{Connection, ConnectionError, Stream};
 pub use pinfold_process::ask;
 pub use requests::{create, create_ttl, credentials, delete, handshake, multi, read, set};

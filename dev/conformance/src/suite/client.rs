@@ -7,10 +7,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use pinfold_proto::records::{
     AddWatchRequest, CreateResponse, ExistsRequest, GetChildrenRequest, GetChildrenResponse,
-    GetDataRequest, GetDataResponse, SetAclRequest, StatResponse,
+    SetAclRequest, StatResponse,
 };
 use pinfold_proto::{Acl, ErrorCode, MultiOp, MultiOpResult, OpCode, Stat, XID_AUTH, jute};
-use pinfold_testkit::wire::{self, ConnectionError, Reply, Session};
+use pinfold_testkit::wire::{self, Call, ConnectionError, Reply, Session};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -65,10 +65,7 @@ impl Client {
         &mut self,
         requests: impl IntoIterator<Item = (OpCode, Bytes)>,
     ) -> Result<Vec<i32>> {
-        let encode = |(op, body): (OpCode, Bytes)| self.session.encode(op.code(), &body);
-        let (xids, frames): (Vec<i32>, Vec<Bytes>) = requests.into_iter().map(encode).unzip();
-        self.session.connection.send(&frames.concat())?;
-        Ok(xids)
+        Ok(self.session.send_all(requests)?)
     }
 
     pub(super) fn call(&mut self, op: OpCode, record: &impl Serialize) -> Result<Reply> {
@@ -112,16 +109,20 @@ impl Client {
         op: OpCode,
         body: &impl Serialize,
     ) -> Result<T> {
-        decode(op, &self.call(op, body)?)
+        self.run(&Call::new(op, body))
+    }
+
+    fn run<T>(&mut self, call: &Call<T>) -> Result<T> {
+        decode_with(call.op, &self.call_raw(call.op.code(), &call.body)?, call.decode)
     }
 
     pub(super) fn create(&mut self, path: &str, data: &str) -> Result<String> {
-        Ok(self.fetch::<CreateResponse>(OpCode::Create, &wire::create(path, data, 0))?.path)
+        self.run(&Call::create(path, data, 0))
     }
 
     /// Creates an empty znode with the given create flags, and returns its path.
     pub(super) fn create_as(&mut self, path: &str, flags: i32) -> Result<String> {
-        Ok(self.fetch::<CreateResponse>(OpCode::Create, &wire::create(path, "", flags))?.path)
+        self.run(&Call::create(path, "", flags))
     }
 
     pub(super) fn create_with_acl(&mut self, path: &str, acl: Vec<Acl>) -> Outcome {
@@ -144,7 +145,7 @@ impl Client {
     }
 
     pub(super) fn set(&mut self, path: &str, data: &str) -> Result<Stat> {
-        Ok(self.fetch::<StatResponse>(OpCode::SetData, &wire::set(path, data, -1))?.stat)
+        self.run(&Call::set(path, data))
     }
 
     pub(super) fn set_acl(&mut self, path: &str, acl: Vec<Acl>) -> Result<Stat> {
@@ -153,13 +154,11 @@ impl Client {
     }
 
     pub(super) fn get(&mut self, path: &str, watch: bool) -> Result<(Option<Bytes>, Stat)> {
-        let request = GetDataRequest { path: path.into(), watch };
-        let response: GetDataResponse = self.fetch(OpCode::GetData, &request)?;
-        Ok((response.data, response.stat))
+        self.run(&Call::get(path, watch))
     }
 
     pub(super) fn stat(&mut self, path: &str) -> Result<Stat> {
-        Ok(self.fetch::<StatResponse>(OpCode::Exists, &wire::read(path))?.stat)
+        self.run(&Call::stat(path))
     }
 
     /// Sends an `exists` request and returns the error code of the reply.
@@ -212,7 +211,7 @@ impl Client {
 
     /// Removes and returns the type and path of each event that has been received so far.
     pub(super) fn events(&mut self) -> Vec<(i32, String)> {
-        self.session.events.drain(..).map(|(_, event)| (event.kind, event.path)).collect()
+        self.session.take_events()
     }
 
     /// Like [`Client::events`], but first makes a round trip to receive any events in flight.
@@ -250,9 +249,16 @@ impl Client {
 
 /// Checks that the reply to `op` reports success, and decodes its body.
 pub(super) fn decode<T: DeserializeOwned>(op: OpCode, reply: &Reply) -> Result<T> {
+    decode_with(op, reply, Reply::record)
+}
+
+fn decode_with<T>(
+    op: OpCode,
+    reply: &Reply,
+    decoder: fn(&Reply) -> std::result::Result<T, String>,
+) -> Result<T> {
     ensure_eq(&format!("the error code of {op:?}"), Code(reply.err), Code(0))?;
-    reply
-        .record()
+    decoder(reply)
         .map_err(|error| mismatch("the reply body", &format!("a {op:?} response"), &error))
 }
 

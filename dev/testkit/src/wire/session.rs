@@ -145,6 +145,20 @@ impl Session {
         Ok(xid)
     }
 
+    /// Sends all `requests` in one write without waiting for replies, and returns their xids.
+    ///
+    /// # Errors
+    /// Returns an error if [`Connection::send`] fails.
+    pub fn send_all(
+        &mut self,
+        requests: impl IntoIterator<Item = (OpCode, Bytes)>,
+    ) -> Result<Vec<i32>, ConnectionError> {
+        let encode = |(op, body): (OpCode, Bytes)| self.encode(op.code(), &body);
+        let (xids, frames): (Vec<i32>, Vec<Bytes>) = requests.into_iter().map(encode).unzip();
+        self.connection.send(&frames.concat())?;
+        Ok(xids)
+    }
+
     /// Reads the next reply. Watch events that arrive first are queued in [`Session::events`].
     ///
     /// # Errors
@@ -209,6 +223,11 @@ impl Session {
                 return Err(ConnectionError::Broken(message));
             }
         }
+    }
+
+    /// Removes all queued watch events and returns their types and paths.
+    pub fn take_events(&mut self) -> Vec<(i32, String)> {
+        self.events.drain(..).map(|(_, event)| (event.kind, event.path)).collect()
     }
 
     fn delete_below(&mut self, path: &str, depth: usize) -> Result<(), ConnectionError> {
