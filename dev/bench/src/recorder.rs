@@ -21,10 +21,10 @@ pub struct Measurement {
     pub seconds: f64,
     /// The throughput in operations per second.
     pub per_second: f64,
-    /// The rate at which a backlog of tasks was submitted, in tasks per second.
+    /// The rate at which a backlog of jobs was submitted, in jobs per second.
     #[serde(default)]
     pub submitted_per_second: f64,
-    /// The CPU time of all processes per task, from its submit to its result, in microseconds.
+    /// The CPU time of all processes per job, from its submit to its result, in microseconds.
     #[serde(default)]
     pub job_us: f64,
     /// The servers' CPU time per operation, in microseconds.

@@ -101,7 +101,7 @@ impl Recipes {
     /// the election.
     fn spawn_tasks(&self) {
         let (worker, shards) = (self.worker.clone(), self.shards.clone());
-        let echo = async |task: Assignment| Ok::<_, Failure>(task.payload);
+        let echo = async |job: Assignment| Ok::<_, Failure>(job.payload);
         tokio::spawn(async move { worker.serve(echo).await });
         tokio::spawn(async move { while shards.next().await.is_some() {} });
         let election = self.election.clone();
@@ -131,8 +131,8 @@ impl Recipes {
     }
 
     async fn work(&self, text: &Bytes) -> Result<bool, Error> {
-        let task = self.tasks.submit_with(text.clone(), TaskOptions::new()).await?;
-        let result = with_timeout(self.tasks.result(&task)).await?;
+        let job = self.tasks.submit_with(text.clone(), TaskOptions::new()).await?;
+        let result = with_timeout(self.tasks.result(&job)).await?;
         Ok(result.is_some_and(|result| result.result.as_ref() == Ok(text)))
     }
 

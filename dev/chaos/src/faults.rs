@@ -45,7 +45,7 @@ pub(crate) struct Args {
     /// Inject only these faults [default: all]
     #[arg(long, value_delimiter = ',', value_name = "FAULT")]
     faults: Vec<Fault>,
-    /// Instead of injecting faults, cap each server's memory and keep the servers full of tasks
+    /// Instead of injecting faults, cap each server's memory and keep the servers full of jobs
     #[arg(long, value_name = "MIB", conflicts_with_all = ["clients", "faults"])]
     overload: Option<u64>,
     #[command(flatten)]

@@ -54,12 +54,12 @@ async fn run(hosts: &str, root: &str, role: &str, id: &str) -> Result<(), Box<dy
         }
         "worker" => {
             let worker = Worker::start(&client, root, WorkerOptions::new(id, 3)).await?;
-            worker.serve(|task: Assignment| handle(task.payload, task.attempt)).await;
+            worker.serve(|job: Assignment| handle(job.payload, job.attempt)).await;
         }
         "claimer" => {
             let queue = TaskQueue::new(client, root);
             loop {
-                // After an error, the task is reclaimed and the next claim uses a new session.
+                // After an error, the job is reclaimed and the next claim uses a new session.
                 let Ok(claim) = queue.claim(id).await else {
                     tokio::time::sleep(Duration::from_millis(100)).await;
                     continue;
@@ -71,14 +71,14 @@ async fn run(hosts: &str, root: &str, role: &str, id: &str) -> Result<(), Box<dy
             }
         }
         "cancel" | "replay" => {
-            let mut task = JobId::parse(id).ok_or("invalid job ID")?;
+            let mut job = JobId::parse(id).ok_or("invalid job ID")?;
             let queue = TaskQueue::new(client, root);
             if role == "replay" {
-                task = queue.replay(&task).await?;
-            } else if !queue.cancel(&task, "obsolete").await? {
-                return Err(format!("{task} has finished").into());
+                job = queue.replay(&job).await?;
+            } else if !queue.cancel(&job, "obsolete").await? {
+                return Err(format!("{job} has finished").into());
             }
-            println!("{task}");
+            println!("{job}");
             return Ok(());
         }
         _ => return Err(USAGE.into()),

@@ -20,7 +20,7 @@ use super::store::Store;
 use super::target::Baseline;
 use super::threads::ThreadProfile;
 
-/// The number of tasks that run one at a time after the drain.
+/// The number of jobs that run one at a time after the drain.
 const SINGLES: u64 = 300;
 /// The minimum duration of the warm-up and of the measurement, which both run whole workflows.
 const WORKFLOW_SECONDS: f64 = 1.0;
@@ -64,12 +64,12 @@ struct Contestant {
     /// The worker's concurrency.
     slots: usize,
     bytes: usize,
-    /// The number of tasks in the backlog or in the workflow.
+    /// The number of jobs in the backlog or in the workflow.
     tasks: u64,
 }
 
 impl Contestant {
-    /// Returns `true` if a row compares the time of this contestant's single tasks.
+    /// Returns `true` if a row compares the time of this contestant's single jobs.
     fn times_singles(&self) -> bool {
         use Library::{BullMq, DurableBullMq, NodeTasks};
         let is_standard = (self.servers, self.slots, self.case, self.bytes)

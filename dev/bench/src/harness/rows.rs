@@ -18,7 +18,7 @@ pub(super) enum Method {
     Failover,
     /// Runs the `steady` workload with and without closing sessions of `nodes` ephemeral znodes.
     Bursts,
-    /// Runs a backlog, a workflow or an operation of `nodes` tasks with this library, and with each
+    /// Runs a backlog, a workflow or an operation of `nodes` jobs with this library, and with each
     /// of the row's baselines. `window` is the worker's concurrency.
     Queue(Library),
 }
@@ -28,7 +28,7 @@ pub(super) struct Row {
     pub(super) name: &'static str,
     pub(super) description: &'static str,
     pub(super) method: Method,
-    /// The name of a task's value or of an operation, in the tables of the programs in `peers`.
+    /// The name of a job's value or of an operation, in the tables of the programs in `peers`.
     pub(super) case: &'static str,
     pub(super) servers: usize,
     pub(super) sessions: usize,
@@ -59,7 +59,7 @@ impl Row {
         targets: &[],
     };
 
-    /// The defaults for the rows that compare task queues. A task counts as complete when its
+    /// The defaults for the rows that compare task queues. A job counts as complete when its
     /// result is committed.
     pub(super) const QUEUE: Row =
         Row { sessions: 1, window: 100, bytes: 100, nodes: 30_000, rounds: 7, ..Row::DEFAULT };

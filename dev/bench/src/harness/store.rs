@@ -1,4 +1,4 @@
-//! Starts the servers in which a task queue keeps its tasks.
+//! Starts the servers in which a task queue keeps its jobs.
 
 use anyhow::Result;
 use pinfold_testkit::ServerProcess;

@@ -18,7 +18,7 @@ pub(super) enum Baseline {
     Undisturbed,
     /// Pinfold itself, on one server instead of the row's ensemble.
     OneServer,
-    /// Pinfold itself, with a tenth of the row's tasks, items or members.
+    /// Pinfold itself, with a tenth of the row's jobs, items or members.
     TenthOfSize,
     /// Pinfold itself, if the program converts each of the row's values to and from JSON text.
     JsonText,

@@ -1,8 +1,8 @@
-//! `cargo x chaos faults --overload`: fills servers whose memory is capped with waiting tasks.
+//! `cargo x chaos faults --overload`: fills servers whose memory is capped with waiting jobs.
 //!
 //! Producers outrun slow workers until the servers refuse their submits, and keep trying. While the
 //! servers are full, a lock and an election must work, and servers must restart and copy a snapshot
-//! under their cap. Finally the workers speed up, and every accepted task must have run once.
+//! under their cap. Finally the workers speed up, and every accepted job must have run once.
 
 mod application;
 

@@ -158,8 +158,8 @@ fn start_worker(
 async fn run_jobs(queue: &TaskQueue) -> Result<usize> {
     let jobs = LANGUAGES.map(NewJob::brief).map(|job| (job.payload, job.options));
     let run = async {
-        for (task, language) in queue.submit_batch_with(jobs.into()).await?.iter().zip(LANGUAGES) {
-            let finished = queue.result(task).await?;
+        for (job, language) in queue.submit_batch_with(jobs.into()).await?.iter().zip(LANGUAGES) {
+            let finished = queue.result(job).await?;
             ensure!(finished.result.is_ok() && finished.attempt == 1, "{language}: {finished:?}");
         }
         Ok(LANGUAGES.len())

@@ -29,7 +29,7 @@ pub(super) struct LiveClients {
     /// The queue as the waiting submitters see it.
     queue: Option<TaskQueue>,
     issued: BTreeSet<JobId>,
-    /// The tasks that have not been finished yet, and the name of each one's submitter.
+    /// The jobs that have not been finished yet, and the name of each one's submitter.
     unfinished: Vec<(JobId, String)>,
     waiters: JoinSet<(String, Result<JobResult, Error>)>,
 }
@@ -54,16 +54,16 @@ impl LiveClients {
         }
         self.submit(site).await?;
         if restore.is_some() {
-            // These tasks would get the IDs of the discarded ones.
+            // These jobs would get the IDs of the discarded ones.
             for _ in 1..self.unfinished.len() {
                 self.submit(site).await?;
             }
-            self.finish_tasks(&address).await?;
+            self.finish_jobs(&address).await?;
         }
         Ok(())
     }
 
-    /// Submits a task, and starts to wait for its result.
+    /// Submits a job, and starts to wait for its result.
     async fn submit(&mut self, site: &Site) -> Result<()> {
         let queue = match self.queue.take() {
             Some(queue) => queue,
@@ -74,25 +74,25 @@ impl LiveClients {
         };
         self.queue = Some(queue.clone());
         let name = format!("submitter {}", self.issued.len());
-        let task = match queue.submit_many(vec![name.clone().into()]).await {
-            Ok(mut tasks) => tasks.remove(0),
+        let job = match queue.submit_many(vec![name.clone().into()]).await {
+            Ok(mut jobs) => jobs.remove(0),
             Err(error) if error.is(ErrorCode::ConnectionLoss) => return Ok(()),
-            Err(error) => return Err(error).context("cannot submit a task"),
+            Err(error) => return Err(error).context("cannot submit a job"),
         };
-        ensure!(self.issued.insert(task.clone()), "the task ID {task} was issued twice");
-        self.unfinished.push((task.clone(), name.clone()));
-        self.waiters.spawn(async move { (name, queue.result(&task).await) });
+        ensure!(self.issued.insert(job.clone()), "the job ID {job} was issued twice");
+        self.unfinished.push((job.clone(), name.clone()));
+        self.waiters.spawn(async move { (name, queue.result(&job).await) });
         Ok(())
     }
 
-    /// Cancels every task with the name of its submitter as the reason. Each submitter must receive
-    /// that name, or learn that its task no longer exists.
-    async fn finish_tasks(&mut self, address: &str) -> Result<()> {
+    /// Cancels every job with the name of its submitter as the reason. Each submitter must receive
+    /// that name, or learn that its job no longer exists.
+    async fn finish_jobs(&mut self, address: &str) -> Result<()> {
         let queue = TaskQueue::new(connect(address, TIMEOUT).await?, QUEUE);
-        for (task, name) in self.unfinished.drain(..).rev() {
-            queue.cancel(&task, &name).await.with_context(|| format!("cannot cancel {task}"))?;
+        for (job, name) in self.unfinished.drain(..).rev() {
+            queue.cancel(&job, &name).await.with_context(|| format!("cannot cancel {job}"))?;
         }
-        let hangs = "a submitter still waits for a task that is finished or discarded";
+        let hangs = "a submitter still waits for a job that is finished or discarded";
         while let Some(waited) =
             tokio::time::timeout(TIMEOUT, self.waiters.join_next()).await.context(hangs)?
         {

@@ -38,7 +38,7 @@ pub(crate) struct Args {
     /// Run only the wire suite
     #[arg(long)]
     suite: bool,
-    /// Run only the double execution test, in which a paused worker finishes a reassigned task
+    /// Run only the double execution test, in which a paused worker finishes a reassigned job
     #[arg(long, conflicts_with_all = ["suite", "case", "driver", "also"])]
     late: bool,
     /// Run the cases through this command, which must implement the protocol in DRIVERS.md

@@ -1,4 +1,4 @@
-//! A master, slow workers and fast producers, which record what happens to each task.
+//! A master, slow workers and fast producers, which record what happens to each job.
 
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -18,17 +18,17 @@ use tokio::time::sleep;
 use crate::harness::{SESSION_TIMEOUT, connect};
 
 const ROOT: &str = "/overload";
-/// The payload size of each producer. Large tasks fill the servers first, and smaller ones take
+/// The payload size of each producer. Large jobs fill the servers first, and smaller ones take
 /// their place, which fragments the servers' memory.
 const PAYLOAD_BYTES: [usize; 4] = [100, 4 << 10, 512 << 10, 512 << 10];
-/// The size of a result, which is larger than the smallest task and so draws on the reserve.
+/// The size of a result, which is larger than the smallest job and so draws on the reserve.
 const RESULT_BYTES: usize = 1000;
 const WORKERS: usize = 2;
 const SLOTS: u32 = 16;
 /// The pause after a refused submit, and between two checks of a condition.
 const BACKOFF: Duration = Duration::from_millis(50);
 
-/// The numbers of submits and tasks so far.
+/// The numbers of submits and jobs so far.
 #[derive(Clone, Copy, Debug, Default, serde::Serialize)]
 pub(super) struct Counts {
     accepted: u64,
@@ -38,12 +38,12 @@ pub(super) struct Counts {
     runs: u64,
 }
 
-/// The history of the tasks. A task's number is at the start of its payload.
+/// The history of the jobs. A job's number is at the start of its payload.
 #[derive(Debug, Default)]
 struct Ledger {
     counts: Counts,
-    /// For each number, whether the submit was accepted and how often the task has run.
-    tasks: Vec<(bool, u32)>,
+    /// For each number, whether the submit was accepted and how often the job has run.
+    jobs: Vec<(bool, u32)>,
     failure: Option<Error>,
 }
 
@@ -74,7 +74,7 @@ impl Application {
             let options = WorkerOptions::new(format!("worker-{index}"), SLOTS);
             let (worker, shared) =
                 (Worker::start(&session().await?, ROOT, options).await?, shared.clone());
-            workers.spawn(async move { worker.serve(move |task| shared.clone().run(task)).await });
+            workers.spawn(async move { worker.serve(move |job| shared.clone().run(job)).await });
         }
         for bytes in PAYLOAD_BYTES {
             producers.spawn(shared.clone().produce(TaskQueue::new(session().await?, ROOT), bytes));
@@ -92,8 +92,8 @@ impl Application {
         }
     }
 
-    /// Stops the producers and lets the workers finish. Checks that the largest task is accepted
-    /// again, that each accepted task has run once, and that no refused task has run.
+    /// Stops the producers and lets the workers finish. Checks that the largest job is accepted
+    /// again, that each accepted job has run once, and that no refused job has run.
     pub(super) async fn drain(&mut self) -> Result<Counts> {
         self.shared.is_draining.store(true, Relaxed);
         while self.producers.join_next().await.transpose()?.is_some() {}
@@ -103,19 +103,19 @@ impl Application {
                 _ => sleep(BACKOFF).await,
             }
         };
-        ensure!(left.dead == 0, "{} tasks have become dead letters", left.dead);
+        ensure!(left.dead == 0, "{} jobs have become dead letters", left.dead);
         // Retention may still have to delete results.
         let largest = PAYLOAD_BYTES[PAYLOAD_BYTES.len() - 1];
-        let task = loop {
+        let job = loop {
             match self.shared.submit(&self.queue, largest).await? {
-                Some(task) => break task,
+                Some(job) => break job,
                 None => sleep(BACKOFF).await,
             }
         };
-        self.queue.result(&task).await.context("the task after the overload has no result")?;
-        for (number, (is_accepted, runs)) in self.shared.ledger().tasks.iter().enumerate() {
+        self.queue.result(&job).await.context("the job after the overload has no result")?;
+        for (number, (is_accepted, runs)) in self.shared.ledger().jobs.iter().enumerate() {
             let kind = if *is_accepted { "accepted" } else { "refused" };
-            ensure!(*runs == u32::from(*is_accepted), "the {kind} task {number} ran {runs} times");
+            ensure!(*runs == u32::from(*is_accepted), "the {kind} job {number} ran {runs} times");
         }
         self.counts()
     }
@@ -136,18 +136,18 @@ impl Shared {
         }
     }
 
-    /// Submits a task of `bytes` bytes. Returns `None` if the servers are full.
+    /// Submits a job of `bytes` bytes. Returns `None` if the servers are full.
     async fn submit(&self, queue: &TaskQueue, bytes: usize) -> Result<Option<JobId>, Error> {
-        let (mut payload, number) = (vec![0; bytes], self.ledger().add_task());
+        let (mut payload, number) = (vec![0; bytes], self.ledger().add_job());
         payload[..8].copy_from_slice(&(number as u64).to_be_bytes());
         let submitted = queue.submit_with(payload.into(), TaskOptions::new()).await;
-        let Ledger { counts, tasks, .. } = &mut *self.ledger();
+        let Ledger { counts, jobs, .. } = &mut *self.ledger();
         match submitted {
-            Ok(task) => {
-                tasks[number].0 = true;
+            Ok(job) => {
+                jobs[number].0 = true;
                 counts.accepted += 1;
                 counts.accepted_again += u64::from(counts.refused > 0);
-                Ok(Some(task))
+                Ok(Some(job))
             }
             Err(error) if error.is(ErrorCode::QuotaExceeded) => {
                 counts.refused += 1;
@@ -157,8 +157,8 @@ impl Shared {
         }
     }
 
-    async fn run(self: Arc<Self>, mut task: Assignment) -> Result<Bytes, Failure> {
-        self.ledger().record_run(task.payload.get_u64() as usize);
+    async fn run(self: Arc<Self>, mut job: Assignment) -> Result<Bytes, Failure> {
+        self.ledger().record_run(job.payload.get_u64() as usize);
         // Waiting for a refused submit makes the workers slower than the producers on any machine.
         let refused = self.ledger().counts.refused;
         while self.ledger().counts.refused == refused && !self.is_draining.load(Relaxed) {
@@ -169,13 +169,13 @@ impl Shared {
 }
 
 impl Ledger {
-    fn add_task(&mut self) -> usize {
-        self.tasks.push((false, 0));
-        self.tasks.len() - 1
+    fn add_job(&mut self) -> usize {
+        self.jobs.push((false, 0));
+        self.jobs.len() - 1
     }
 
     fn record_run(&mut self, number: usize) {
-        self.tasks[number].1 += 1;
+        self.jobs[number].1 += 1;
         self.counts.runs += 1;
     }
 }
@@ -186,7 +186,7 @@ impl fmt::Display for Counts {
         write!(
             out,
             "{accepted} submits accepted ({accepted_again} after the first refusal), {refused} \
-             refused, {runs} tasks run"
+             refused, {runs} jobs run"
         )
     }
 }

@@ -1,12 +1,12 @@
-//! Tests that a task produces only one result, even if it runs twice.
+//! Tests that a job produces only one result, even if it runs twice.
 //!
-//! The test pauses a worker in the middle of a task. The worker's session expires, and a second
-//! worker completes the task. The test then resumes the first worker, which finishes the task too.
-//! There must be exactly one result. The first worker must be notified that it lost the task, and
-//! it must accept the next task.
+//! The test pauses a worker in the middle of a job. The worker's session expires, and a second
+//! worker completes the job. The test then resumes the first worker, which finishes the job too.
+//! There must be exactly one result. The first worker must be notified that it lost the job, and it
+//! must accept the next job.
 //!
 //! The mixed-language run also kills the master during the pause. A backup master in another
-//! language then has to reassign the task.
+//! language then has to reassign the job.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -28,8 +28,8 @@ use xtask::step;
 use crate::commands::fail_if_any;
 use crate::servers::{Server, temp_dir};
 
-/// The example that provides the master and worker programs. Each of its tasks counts the words in
-/// a file.
+/// The example that provides the master and worker programs. Each of its jobs counts the words in a
+/// file.
 const EXAMPLE: &str = "05-master-worker";
 /// The session timeout is at most 20 ticks, so the paused worker expires within 4 seconds.
 const SETTINGS: &[(&str, &str)] = &[("tickTime", "200")];
@@ -118,8 +118,8 @@ impl Cluster {
         let mut workers = with_names("w", &roles.workers);
         let (_, late) = workers.remove(0);
         self.processes.start(late, "worker", "w1")?;
-        let task = self.submit(&path).await?;
-        self.wait_for_line("w1", &format!("worker w1 task {task}")).await?;
+        let job = self.submit(&path).await?;
+        self.wait_for_line("w1", &format!("worker w1 task {job}")).await?;
         // The worker `w1` is blocked reading the FIFO. We replace the FIFO with a regular file, so
         // that the next worker does not block.
         let mut pipe = open_fifo_writer(&path).await?;
@@ -134,32 +134,32 @@ impl Cluster {
             self.processes.kill("m1")?;
             self.wait_for_line("m2", "master m2 elected ").await?;
         }
-        let result = self.queue.result(&task).await.context("cannot read the first result")?;
+        let result = self.queue.result(&job).await.context("cannot read the first result")?;
         check_result(&result, |worker| worker != "w1", "once\n")?;
         self.processes.resume("w1")?;
         self.wait_until_registered("w1").await?;
         pipe.write_all(b"this comes too late\n").context("cannot write to the FIFO")?;
         drop(pipe);
-        self.wait_for_line("w1", &format!("worker w1 lost {task}")).await?;
+        self.wait_for_line("w1", &format!("worker w1 lost {job}")).await?;
 
-        // `w1` might have sent a late commit for the first task. We give `w1` a second task. Once
-        // that task is complete, we know that the late commit has been processed.
+        // `w1` might have sent a late commit for the first job. We give `w1` a second job. Once
+        // that job is complete, we know that the late commit has been processed.
         workers.iter().try_for_each(|(worker, _)| self.processes.end(worker))?;
         let next = self.submit(&self.replace_file("next", "two words\n")?).await?;
         let last = self.queue.result(&next).await.context("cannot read the second result")?;
         check_result(&last, |worker| worker == "w1", "two words\n")?;
-        let reread = self.queue.result(&task).await.context("cannot reread the first result")?;
-        ensure!(reread == result, "the result of {task} changed from {result:?} to {reread:?}");
-        let counts = self.queue.counts().await.context("cannot count the tasks")?;
+        let reread = self.queue.result(&job).await.context("cannot reread the first result")?;
+        ensure!(reread == result, "the result of {job} changed from {result:?} to {reread:?}");
+        let counts = self.queue.counts().await.context("cannot count the jobs")?;
         if (counts.waiting, counts.assigned, counts.done, counts.dead) != (0, 0, 2, 0) {
-            bail!("expected two completed tasks and no others, got {counts:?}");
+            bail!("expected two completed jobs and no others, got {counts:?}");
         }
         Ok(())
     }
 
     async fn submit(&self, path: &Path) -> Result<JobId> {
         let payload = path.to_string_lossy().into_owned();
-        submit(&self.client, &self.root, payload).await.context("cannot submit a task")
+        submit(&self.client, &self.root, payload).await.context("cannot submit a job")
     }
 
     /// Waits until `process` prints a line that starts with `prefix`.

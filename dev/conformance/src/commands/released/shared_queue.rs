@@ -1,7 +1,7 @@
 //! Checks that the processes of the last release share a task queue with the current ones.
 //!
 //! In the main scenario, each version runs a master, a worker and a claiming worker. The masters
-//! take turns to lead, while processes are killed in the middle of their work. Every task must end
+//! take turns to lead, while processes are killed in the middle of their work. Every job must end
 //! with its own result, and both masters must run the schedules that either version has stored.
 
 mod announcements;
@@ -26,7 +26,7 @@ const ROOT: &str = "/shared";
 const VERSIONS: [&str; 2] = ["released", "current"];
 /// The number of terms. Under each master, each of the four workers is killed once.
 const ROUNDS: usize = 8;
-const TASKS_PER_BATCH: usize = 40;
+const JOBS_PER_BATCH: usize = 40;
 const ROUND_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
@@ -112,7 +112,7 @@ struct SharedQueue {
     masters: BTreeMap<String, QueueProcess>,
     workers: Vec<QueueProcess>,
     submitted: Vec<(JobId, Bytes)>,
-    /// Each master together with each worker that completed a task during its term.
+    /// Each master together with each worker that completed a job during its term.
     pairs: BTreeSet<(String, String)>,
 }
 
@@ -129,7 +129,7 @@ async fn share_queue(hosts: &str, programs: &[Programs; 2]) -> Result<()> {
     let single = ScheduleDefinition::every("single", Duration::from_millis(200));
     shared.schedules.add(&single.overlap(Overlap::Skip)).await?;
     for (version, program) in VERSIONS.into_iter().zip(programs) {
-        // No worker runs the tasks of this schedule.
+        // No worker runs the jobs of this schedule.
         let mut add = Command::new(&program.pinfold);
         add.env("PINFOLD_HOSTS", hosts).args(["queue", "schedule", "add", ROOT, version, ""]);
         step::output(add.args(["--every", "200ms", "--need", "absent"]))?;
@@ -147,17 +147,17 @@ async fn share_queue(hosts: &str, programs: &[Programs; 2]) -> Result<()> {
     let SharedQueue { pairs, submitted, .. } = &shared;
     let expected = shared.masters.len() * shared.workers.len();
     ensure!(pairs.len() == expected, "only these masters and workers met: {pairs:?}");
-    eprintln!("{} tasks completed while {} processes were killed", submitted.len(), 2 * ROUNDS);
+    eprintln!("{} jobs completed while {} processes were killed", submitted.len(), 2 * ROUNDS);
     Ok(())
 }
 
 impl SharedQueue {
-    /// Runs one batch of tasks undisturbed, and a second one during which a worker and then the
+    /// Runs one batch of jobs undisturbed, and a second one during which a worker and then the
     /// leading master are killed.
     async fn run_round(&mut self, round: usize) -> Result<()> {
         let leader = self.wait_until_ready().await?;
-        for task in self.submit_batch().await? {
-            let worker = self.check_result(task).await?;
+        for job in self.submit_batch().await? {
+            let worker = self.check_result(job).await?;
             self.pairs.insert((leader.clone(), worker));
         }
         self.wait_for_schedules().await?;
@@ -165,10 +165,10 @@ impl SharedQueue {
         let batch = self.submit_batch().await?;
         self.check_result(batch.start + 1).await?;
         self.workers[round / 2].kill_and_restart()?;
-        self.check_result(batch.start + TASKS_PER_BATCH / 2 + 1).await?;
+        self.check_result(batch.start + JOBS_PER_BATCH / 2 + 1).await?;
         self.masters.get_mut(&leader).context("unknown leader")?.kill_and_restart()?;
-        for task in batch {
-            self.check_result(task).await?;
+        for job in batch {
+            self.check_result(job).await?;
         }
         let finished = self.queue.result(&linked).await?;
         ensure!(
@@ -198,10 +198,10 @@ impl SharedQueue {
         }
     }
 
-    /// Submits tasks, some of which are delayed or fail once. Returns their indices in `submitted`.
+    /// Submits jobs, some of which are delayed or fail once. Returns their indices in `submitted`.
     async fn submit_batch(&mut self) -> Result<std::ops::Range<usize>> {
-        let indices = self.submitted.len()..self.submitted.len() + TASKS_PER_BATCH;
-        let task = |index: usize| {
+        let indices = self.submitted.len()..self.submitted.len() + JOBS_PER_BATCH;
+        let job = |index: usize| {
             let payload = format!("{index}{}", if index.is_multiple_of(5) { "!" } else { "" });
             let options = TaskOptions::new()
                 .max_attempts(10)
@@ -209,13 +209,13 @@ impl SharedQueue {
                 .delay(Duration::from_millis(if index % 10 == 9 { 300 } else { 0 }));
             (Bytes::from(payload), options)
         };
-        let batch: Vec<_> = indices.clone().map(task).collect();
-        let tasks = self.queue.submit_batch_with(batch.clone()).await?;
-        self.submitted.extend(tasks.into_iter().zip(batch.into_iter().map(|(payload, _)| payload)));
+        let batch: Vec<_> = indices.clone().map(job).collect();
+        let jobs = self.queue.submit_batch_with(batch.clone()).await?;
+        self.submitted.extend(jobs.into_iter().zip(batch.into_iter().map(|(payload, _)| payload)));
         Ok(indices)
     }
 
-    /// Submits a task that receives the result of a delayed one. Returns it and its own result.
+    /// Submits a job that receives the result of a delayed one. Returns it and its own result.
     async fn submit_linked(&self) -> Result<(JobId, Bytes)> {
         let options = TaskOptions::new().max_attempts(10);
         let delayed = options.clone().delay(Duration::from_millis(300));
@@ -224,16 +224,16 @@ impl SharedQueue {
         Ok((linked.await?, "[7]".into()))
     }
 
-    /// Waits for the result of a submitted task, and returns the worker that completed it.
+    /// Waits for the result of a submitted job, and returns the worker that completed it.
     async fn check_result(&self, index: usize) -> Result<String> {
-        let (task, payload) = &self.submitted[index];
-        let finished = self.queue.result(task).await?;
-        let result = finished.result.map_err(|reason| anyhow!("{task} failed: {reason}"))?;
-        ensure!(result == payload, "{task} has the result {result:?} instead of {payload:?}");
+        let (job, payload) = &self.submitted[index];
+        let finished = self.queue.result(job).await?;
+        let result = finished.result.map_err(|reason| anyhow!("{job} failed: {reason}"))?;
+        ensure!(result == payload, "{job} has the result {result:?} instead of {payload:?}");
         Ok(finished.worker)
     }
 
-    /// Waits until the leading master has submitted a task for every schedule.
+    /// Waits until the leading master has submitted a job for every schedule.
     async fn wait_for_schedules(&self) -> Result<()> {
         let before = self.schedules.list().await?;
         loop {

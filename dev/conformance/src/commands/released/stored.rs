@@ -65,7 +65,7 @@ struct Expected {
     password: String,
     /// Every znode, in the form that [`tree`] returns.
     tree: BTreeMap<String, Value>,
-    /// The ID of each waiting task, and the result that the task must produce.
+    /// The ID of each waiting job, and the result that the job must produce.
     waiting: BTreeMap<String, i64>,
     /// The ID and the result of each finished or waiting job of the App at [`APP`].
     #[serde(default)]
@@ -142,9 +142,9 @@ fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
 
         let address = servers[0].address();
         let double = |number: Value| Some(2 * number.as_i64()?);
-        run_waiting_tasks(address, QUEUE, &expected.waiting, double).await?;
+        run_waiting_jobs(address, QUEUE, &expected.waiting, double).await?;
         let triple = |call: Value| Some(3 * call["args"][0].as_i64()?);
-        run_waiting_tasks(address, APP, &expected.jobs, triple).await?;
+        run_waiting_jobs(address, APP, &expected.jobs, triple).await?;
         if let Some(database) = files.iter().find(|file| file.ends_with("till.db")) {
             run_script(python, "till.py", address, database).await?;
         }
@@ -258,8 +258,8 @@ async fn compare_tree(address: &str, expected: &Expected, is_restored: bool) -> 
     Ok(())
 }
 
-/// Returns `true` if a queue's `dead` znode differs only in the range of task numbers that a
-/// restore has added to its list.
+/// Returns `true` if a queue's `dead` znode differs only in the range of job numbers that a restore
+/// has added to its list.
 fn has_more_discards(expected: &Value, found: &Value) -> bool {
     let split = |node: &Value| {
         let mut node = node.clone();
@@ -329,12 +329,12 @@ async fn finish_workflows(address: &str, flows: &Flows) -> Result<()> {
         let numbers = call["args"][0].as_array()?.iter().map(Value::as_i64);
         Some(numbers.sum::<Option<i64>>()? + call["kwargs"]["extra"].as_i64().unwrap_or(0))
     };
-    run_waiting_tasks(address, FLOWS, &flows.results, add).await
+    run_waiting_jobs(address, FLOWS, &flows.results, add).await
 }
 
-/// Checks that a current master and worker complete the waiting tasks of the queue at `root`, and
-/// that every task has its expected result. `handler` computes a result from a JSON payload.
-async fn run_waiting_tasks(
+/// Checks that a current master and worker complete the waiting jobs of the queue at `root`, and
+/// that every job has its expected result. `handler` computes a result from a JSON payload.
+async fn run_waiting_jobs(
     address: &str,
     root: &str,
     expected: &BTreeMap<String, i64>,
@@ -347,19 +347,19 @@ async fn run_waiting_tasks(
     let worker = Worker::start(&client, root, options).await?;
     let work = async {
         while let Some(event) = worker.next().await {
-            let WorkerEvent::Assigned(task) = event else { continue };
-            let result = handler(serde_json::from_slice(&task.payload)?);
-            worker.complete(&task, result.context("invalid payload")?.to_string().into()).await?;
+            let WorkerEvent::Assigned(job) = event else { continue };
+            let result = handler(serde_json::from_slice(&job.payload)?);
+            worker.complete(&job, result.context("invalid payload")?.to_string().into()).await?;
         }
-        Err(anyhow!("the worker stopped before all tasks were complete"))
+        Err(anyhow!("the worker stopped before all jobs were complete"))
     };
     let results = async {
         let queue = TaskQueue::new(client.clone(), root);
         for (name, wanted) in expected {
-            let task = JobId::parse(name).with_context(|| format!("invalid task ID {name}"))?;
-            let result = queue.result(&task).await?.result;
+            let job = JobId::parse(name).with_context(|| format!("invalid job ID {name}"))?;
+            let result = queue.result(&job).await?.result;
             if result.as_deref() != Ok(wanted.to_string().as_bytes()) {
-                bail!("task {name} returned {result:?}, expected {wanted}");
+                bail!("job {name} returned {result:?}, expected {wanted}");
             }
         }
         Ok(())

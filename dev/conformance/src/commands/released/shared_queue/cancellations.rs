@@ -1,4 +1,4 @@
-//! Cancels and replays running tasks with the operators of both versions, while the masters of both
+//! Cancels and replays running jobs with the operators of both versions, while the masters of both
 //! versions take over from each other.
 //!
 //! The released worker is a process. The current one belongs to an App in this process, whose
@@ -40,7 +40,7 @@ pub(super) async fn run(hosts: &str, programs: &[Programs; 2]) -> Result<()> {
         fleet.run_round(host, operator).await?;
     }
 
-    // A released master that joins after a cancellation must not run the task again.
+    // A released master that joins after a cancellation must not run the job again.
     let running = fleet.start_job(host).await?;
     fleet.operate(CURRENT, "cancel", &running.task)?;
     ensure!(fleet.queue.dead_jobs(&[]).await?.last() != Some(&running.task), "it has no mark");
@@ -50,46 +50,50 @@ pub(super) async fn run(hosts: &str, programs: &[Programs; 2]) -> Result<()> {
 }
 
 impl Fleet<'_> {
-    /// Cancels a task on each worker, changes the master, and expects a replay to start each again.
+    /// Cancels a job on each worker, changes the master, and expects a replay to start each again.
     async fn run_round(&mut self, host: &HostHandle, operator: usize) -> Result<()> {
-        let job = self.start_job(host).await?;
-        let task = self.queue.submit_with("hang".into(), TaskOptions::new()).await?;
-        self.wait_until_running(&task).await?;
-        for task in [&job.task, &task] {
-            self.operate(operator, "cancel", task)?;
-            let cause = self.queue.result_with_cause(task).await?.1;
-            ensure!(cause == Some(Cause::Cancelled), "{task} has ended with {cause:?}");
+        let assignment = self.start_job(host).await?;
+        let job = self.queue.submit_with("hang".into(), TaskOptions::new()).await?;
+        self.wait_until_running(&job).await?;
+        for job in [&assignment.task, &job] {
+            self.operate(operator, "cancel", job)?;
+            let cause = self.queue.result_with_cause(job).await?.1;
+            ensure!(cause == Some(Cause::Cancelled), "{job} has ended with {cause:?}");
         }
-        expect_cancellation(host, &job).await?;
-        // A task that gave up its place now could overlap with the next one of its key.
-        let is_dead = self.queue.dead_jobs(&[]).await?.contains(&job.task);
-        ensure!(!is_dead, "the {} operator has not marked {}", VERSIONS[operator], job.task);
+        expect_cancellation(host, &assignment).await?;
+        // A job that gave up its place now could overlap with the next one of its key.
+        let is_dead = self.queue.dead_jobs(&[]).await?.contains(&assignment.task);
+        ensure!(!is_dead, "the {} operator has not marked {}", VERSIONS[operator], assignment.task);
         self.fail_over().await?;
-        host.free_slot(&job);
-        self.wait_for_letter(&job.task).await?;
+        host.free_slot(&assignment);
+        self.wait_for_letter(&assignment.task).await?;
 
-        let replayed = self.operate(operator, "replay", &job.task)?;
-        let job = next_start(host).await?;
-        ensure!(job.task == replayed, "{} has started instead of {replayed}", job.task);
-        host.finish(&job, HandlerOutcome::Done("".into())).await?;
-        let replayed = self.operate(operator, "replay", &task)?;
+        let replayed = self.operate(operator, "replay", &assignment.task)?;
+        let assignment = next_start(host).await?;
+        ensure!(
+            assignment.task == replayed,
+            "{} has started instead of {replayed}",
+            assignment.task
+        );
+        host.finish(&assignment, HandlerOutcome::Done("".into())).await?;
+        let replayed = self.operate(operator, "replay", &job)?;
         self.wait_until_running(&replayed).await?;
         ensure!(self.queue.cancel(&replayed, "").await?, "{replayed} has ended by itself");
         Ok(())
     }
 
     async fn start_job(&self, host: &HostHandle) -> Result<Assignment> {
-        let task = self.queue.submit_with("".into(), TaskOptions::new().name("hang")).await?;
-        let job = next_start(host).await?;
-        ensure!(job.task == task, "{} has started instead of {task}", job.task);
-        Ok(job)
+        let job = self.queue.submit_with("".into(), TaskOptions::new().name("hang")).await?;
+        let assignment = next_start(host).await?;
+        ensure!(assignment.task == job, "{} has started instead of {job}", assignment.task);
+        Ok(assignment)
     }
 
-    /// Cancels or replays a task with the program of `version`, and returns the task's ID.
-    fn operate(&self, version: usize, action: &str, task: &JobId) -> Result<JobId> {
-        let arguments = [self.hosts, ROOT, action, task.as_str()];
+    /// Cancels or replays a job with the program of `version`, and returns the job's ID.
+    fn operate(&self, version: usize, action: &str, job: &JobId) -> Result<JobId> {
+        let arguments = [self.hosts, ROOT, action, job.as_str()];
         let operator = || QueueProcess::output(&self.programs[version], arguments);
-        JobId::parse(tokio::task::block_in_place(operator)?.trim()).context("no task ID")
+        JobId::parse(tokio::task::block_in_place(operator)?.trim()).context("no job ID")
     }
 
     /// Kills the master, and waits until one of the other version leads.
@@ -103,9 +107,9 @@ impl Fleet<'_> {
         Ok(())
     }
 
-    async fn wait_until_running(&self, task: &JobId) -> Result<()> {
+    async fn wait_until_running(&self, job: &JobId) -> Result<()> {
         loop {
-            let status = self.queue.status(task).await?.context("the task is missing")?;
+            let status = self.queue.status(job).await?.context("the job is missing")?;
             if status.state == Place::Assigned && status.waits_for.is_empty() {
                 return Ok(());
             }
@@ -113,10 +117,10 @@ impl Fleet<'_> {
         }
     }
 
-    async fn wait_for_letter(&self, task: &JobId) -> Result<()> {
-        while !self.queue.dead_jobs(&[]).await?.contains(task) {
-            let state = self.queue.status(task).await?.map(|status| status.state);
-            ensure!(state == Some(Place::Dead), "the cancelled {task} is {state:?}");
+    async fn wait_for_letter(&self, job: &JobId) -> Result<()> {
+        while !self.queue.dead_jobs(&[]).await?.contains(job) {
+            let state = self.queue.status(job).await?.map(|status| status.state);
+            ensure!(state == Some(Place::Dead), "the cancelled {job} is {state:?}");
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
@@ -125,18 +129,25 @@ impl Fleet<'_> {
 
 async fn next_start(host: &HostHandle) -> Result<Assignment> {
     match host.next_offer().await {
-        Some(WorkerEvent::Assigned(job)) => Ok(host.begin(&job).await.map(|()| job)?),
+        Some(WorkerEvent::Assigned(assignment)) => {
+            Ok(host.begin(&assignment).await.map(|()| assignment)?)
+        }
         event => bail!("expected a job, but the worker reports {event:?}"),
     }
 }
 
-async fn expect_cancellation(host: &HostHandle, job: &Assignment) -> Result<()> {
+async fn expect_cancellation(host: &HostHandle, assignment: &Assignment) -> Result<()> {
     match host.next_offer().await {
-        Some(WorkerEvent::Revoked { task, cause: Cause::Cancelled, .. }) if task == job.task => {
+        Some(WorkerEvent::Revoked { task, cause: Cause::Cancelled, .. })
+            if task == assignment.task =>
+        {
             Ok(())
         }
         event => {
-            bail!("expected the cancellation of {}, but the worker reports {event:?}", job.task)
+            bail!(
+                "expected the cancellation of {}, but the worker reports {event:?}",
+                assignment.task
+            )
         }
     }
 }

@@ -7,7 +7,7 @@ use xtask::build::release::Programs;
 
 use super::QueueProcess;
 
-/// Checks that one task of the queue at `root` receives a result, and another one an outcome. A
+/// Checks that one job of the queue at `root` receives a result, and another one an outcome. A
 /// master assigns each of them only to a worker that it knows to be capable.
 pub(super) async fn run(
     hosts: &str,
