@@ -15,6 +15,6 @@ pub mod tls;
 pub mod wire;
 
 pub use pinfold_process::{self as process, ServerProcess, free_port};
-pub use polling::pause;
+pub use polling::{pause, wait_for, wait_for_async, wait_until};
 pub use raw_client::{RawClient, ask};
 pub use target::Target;

@@ -2,7 +2,7 @@
 
 mod jobs;
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use pinfold_client::{Acl, Client, Id, Options, Perms};
 use pinfold_proto::OpCode;
@@ -13,10 +13,10 @@ use pinfold_recipes::{
 };
 use pinfold_server::Server;
 use pinfold_state::acl::digest_id;
-use pinfold_testkit::RawClient;
 use pinfold_testkit::ensemble::Ensemble;
 use pinfold_testkit::http::request;
 use pinfold_testkit::process::SUPER_DIGEST;
+use pinfold_testkit::{RawClient, wait_for_async};
 use serde_json::{Value, json};
 
 const SUPER: Option<&str> = Some("super:admin");
@@ -84,15 +84,14 @@ fn details(server: &Server, task: &JobId) -> Value {
 }
 
 async fn wait_for_reason(server: &Server, task: &JobId, expected: &str) {
-    let began = Instant::now();
-    loop {
+    wait_for_async(async || {
         let reason = details(server, task)["wait"]["message"].take();
-        if reason.as_str().is_some_and(|reason| reason.contains(expected)) {
-            return;
-        }
-        assert!(began.elapsed() < DEADLINE, "{task} waits because {reason}, not {expected:?}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        let is_expected = reason.as_str().is_some_and(|reason| reason.contains(expected));
+        is_expected
+            .then_some(())
+            .ok_or_else(|| format!("{task} waits because {reason}, not {expected:?}"))
+    })
+    .await;
 }
 
 fn named(name: &str) -> TaskOptions {

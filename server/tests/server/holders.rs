@@ -1,6 +1,6 @@
 //! Tests of the sessions' names, and of the console's API for elections, locks and partitioners.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use pinfold_client::{Acl, Client, CreateMode, Options};
 use pinfold_proto::internal::{GET_OWNER_NAME, SET_CLIENT_NAME};
@@ -8,11 +8,11 @@ use pinfold_proto::{ErrorCode, OpCode, Stat};
 use pinfold_recipes::{Group, Lock, Master, MasterOptions, Partitioner};
 use pinfold_server::Server;
 use pinfold_system::internal::process_name;
-use pinfold_testkit::RawClient;
 use pinfold_testkit::ensemble::Ensemble;
 use pinfold_testkit::http::request;
 use pinfold_testkit::process::SUPER_DIGEST;
 use pinfold_testkit::wire::handshake;
+use pinfold_testkit::{RawClient, wait_until};
 use serde_json::{Value, json};
 
 use crate::console::serve;
@@ -29,18 +29,12 @@ fn owner_name(client: &mut RawClient, path: &str) -> Option<String> {
     client.ask::<(Stat, Option<String>)>(OpCode::Exists, &(path, false, GET_OWNER_NAME)).1
 }
 
-fn wait_until(what: &str, mut has_happened: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !has_happened() {
-        assert!(Instant::now() < deadline, "timed out waiting for {what}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
-}
-
 fn assert_named_everywhere(ensemble: &Ensemble, path: &str, name: &str) {
     for index in 0..ensemble.servers.len() {
         let mut reader = ensemble.connect(index);
-        wait_until(name, || owner_name(&mut reader, path).as_deref() == Some(name));
+        wait_until(&format!("the owner is {name}"), || {
+            owner_name(&mut reader, path).as_deref() == Some(name)
+        });
     }
 }
 

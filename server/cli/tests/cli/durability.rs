@@ -5,13 +5,12 @@ mod limits;
 
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
-use std::time::{Duration, Instant};
 
 use pinfold_proto::OpCode;
 use pinfold_server::Server;
 use pinfold_storage::{Marked, OsFileSystem};
 use pinfold_testkit::wire::{create, handshake, set};
-use pinfold_testkit::{RawClient, ServerProcess, ask, free_port};
+use pinfold_testkit::{RawClient, ServerProcess, ask, free_port, wait_for};
 use rustix::process::Signal;
 
 fn serve(directory: &Path) -> Command {
@@ -247,11 +246,10 @@ fn zeroed_end_of_the_log_is_damage_after_sigkill() {
     for number in 0..50 {
         client.create(&format!("/n{number}"), &"v".repeat(200));
     }
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while synced() < before + 50 {
-        assert!(Instant::now() < deadline, "the sync mark stays at {}", synced());
-        std::thread::sleep(Duration::from_millis(10));
-    }
+    wait_for(|| match synced() {
+        mark if mark < before + 50 => Err(format!("the sync mark stays at {mark}")),
+        _ => Ok(()),
+    });
     program.kill();
     let log = directory.path().join("log/0000000000000001.log");
     let mut bytes = std::fs::read(&log).unwrap();

@@ -12,11 +12,11 @@ use pinfold_server::Server;
 use pinfold_testkit::certificates::{Authority, write};
 use pinfold_testkit::http::{get, request};
 use pinfold_testkit::process::SUPER_DIGEST;
+use pinfold_testkit::wait_for_async;
 
 const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 const ADMIN: [(&str, &str); 2] = [("admin.enableServer", "true"), ("admin.serverPort", "0")];
 const SUPER_USER: (&str, &str) = ("Authorization", "digest super:admin");
-const DEADLINE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3_600);
 
 async fn serve(settings: &[(&str, &str)]) -> (Server, Client) {
@@ -47,15 +47,11 @@ fn of_queue(text: &str, name: &str) -> Option<f64> {
 }
 
 async fn wait_until(server: &Server, is_expected: impl Fn(&str) -> bool) -> String {
-    let began = Instant::now();
-    loop {
+    wait_for_async(async || {
         let text = scrape(server);
-        if is_expected(&text) {
-            return text;
-        }
-        assert!(began.elapsed() < DEADLINE, "unexpected metrics:\n{text}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        if is_expected(&text) { Ok(text) } else { Err(format!("unexpected metrics:\n{text}")) }
+    })
+    .await
 }
 
 /// Waits until the metrics of the queue `/q` have the expected values.

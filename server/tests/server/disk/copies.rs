@@ -4,8 +4,9 @@ use std::fs;
 use std::net::TcpListener;
 
 use pinfold_testkit::ensemble::Ensemble;
+use pinfold_testkit::wait_until;
 
-use super::repair::{ensemble, wait_until};
+use super::repair::ensemble;
 
 /// Returns the `server.N` lines of the first server's configuration.
 fn lines(ensemble: &Ensemble) -> Vec<String> {

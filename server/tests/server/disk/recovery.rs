@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::path::Path;
 use std::sync::Arc;
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use pinfold_proto::records::SyncRequest;
 use pinfold_proto::{Acl, ErrorCode, OpCode};
@@ -15,20 +15,12 @@ use pinfold_server::log_store::{DiskLog, adopt, write_snapshot};
 use pinfold_state::{Body, CreateKind, Entry, Op, StateMachine};
 use pinfold_storage::{Claim, DataDir, Identity, LogOptions, OsFileSystem};
 use pinfold_testkit::ensemble::Ensemble;
-use pinfold_testkit::free_port;
 use pinfold_testkit::{RawClient, ask, wire};
+use pinfold_testkit::{free_port, wait_until};
 
 const ALL_WORDS: &str = "4lw.commands.whitelist=*\n";
 const SESSION: i64 = 7;
 const PASSWORD: [u8; 16] = [9; 16];
-
-fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(120);
-    while !is_done() {
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
-        sleep(Duration::from_millis(10));
-    }
-}
 
 /// Returns the state of a former ensemble with three members and one session.
 fn old_state(peer_port: u16, timeout_ms: i32) -> StateMachine {

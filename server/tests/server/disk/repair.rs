@@ -5,26 +5,16 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
 use pinfold_replication::{EntryKind, LogEntry, LogStore, Membership, SnapshotMeta};
 use pinfold_server::Server;
 use pinfold_server::log_store::{DiskLog, REGISTER, decode_register, write_snapshot};
 use pinfold_storage::{DataDir, Inspection, LogOptions, OsFileSystem, SnapshotId};
 use pinfold_testkit::ensemble::Ensemble;
-use pinfold_testkit::{RawClient, ask};
+use pinfold_testkit::{RawClient, ask, wait_until};
 
 const ALL_WORDS: &str = "4lw.commands.whitelist=*\n";
 pub(super) const SEGMENT: &str = "log/0000000000000001.log";
-
-pub(super) fn wait_until(what: &str, mut is_done: impl FnMut() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(120);
-    while !is_done() {
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
-        sleep(Duration::from_millis(10));
-    }
-}
 
 pub(super) fn flip(path: &Path, offset: u64) {
     let file = fs::File::options().read(true).write(true).open(path).unwrap();

@@ -1,12 +1,10 @@
 //! Tests of how the health checks report a server whose disk hangs.
 
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
 
 use pinfold_proto::OpCode;
 use pinfold_testkit::ensemble::Ensemble;
 use pinfold_testkit::process::SUPER_DIGEST;
-use pinfold_testkit::raw_client::PATIENCE;
 use pinfold_testkit::{ask, http, wire};
 
 /// Makes a server's disk hang until the value is dropped.
@@ -48,11 +46,10 @@ fn get(ensemble: &Ensemble, index: usize, path: &str) -> String {
 
 #[track_caller]
 fn wait_for(expected: &str, query: impl Fn() -> String) {
-    let deadline = Instant::now() + PATIENCE;
-    while !query().contains(expected) {
-        assert!(Instant::now() < deadline, "{expected:?} is not in {}", query());
-        std::thread::sleep(Duration::from_millis(50));
-    }
+    pinfold_testkit::wait_for(|| {
+        let text = query();
+        if text.contains(expected) { Ok(()) } else { Err(format!("{expected:?} is not in {text}")) }
+    });
 }
 
 #[test]

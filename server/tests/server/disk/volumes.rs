@@ -8,9 +8,9 @@ use std::net::TcpStream;
 use std::path::Path;
 
 use pinfold_server::{Builder, Server};
-use pinfold_testkit::RawClient;
+use pinfold_testkit::{RawClient, wait_until};
 
-use super::repair::{SEGMENT, contents, ensemble, is_serving, standalone, truncate, wait_until};
+use super::repair::{SEGMENT, contents, ensemble, is_serving, standalone, truncate};
 
 fn builder(data: &Path, logs: &Path) -> Builder {
     Server::builder().data_dir(data).property("dataLogDir", logs.to_str().unwrap()).unwrap()

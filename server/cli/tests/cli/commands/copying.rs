@@ -4,15 +4,13 @@ mod jobs;
 mod safety;
 
 use std::process::Stdio;
-use std::time::Instant;
 
 use pinfold_proto::{CreateMode, ErrorCode, MultiOp};
 use pinfold_server::Server;
-use pinfold_testkit::RawClient;
 use pinfold_testkit::ensemble::Ensemble;
-use pinfold_testkit::raw_client::PATIENCE;
 use pinfold_testkit::relay::Relay;
 use pinfold_testkit::wire;
+use pinfold_testkit::{RawClient, wait_until};
 
 use super::znodes::{stderr_of, stdout_of};
 use super::{Running, pinfold, run, server, text};
@@ -161,10 +159,9 @@ fn follow_seals_a_new_read_only_znode_without_another_change() {
     following.signal("-CONT");
     wait_for(&new, "/app/sealed/child");
     // A change of an ACL triggers no watch event, so we poll.
-    let deadline = Instant::now() + PATIENCE;
-    while stdout_of(&new, &["export", "/app"]) != stdout_of(&old, &["export", "/app"]) {
-        assert!(Instant::now() < deadline, "the copy still differs");
-    }
+    wait_until("the copy is equal", || {
+        stdout_of(&new, &["export", "/app"]) == stdout_of(&old, &["export", "/app"])
+    });
     assert_eq!(stdout_of(&new, &["acl", "/app/sealed"]), "world:anyone:r\n");
     finish(following);
 }

@@ -1,7 +1,5 @@
 //! Tests of `holders`, and of the layouts that it shares with `lock ls` and `why`.
 
-use std::time::{Duration, Instant};
-
 use pinfold_client::{Acl, Client, CreateMode, Options};
 use pinfold_proto::OpCode;
 use pinfold_proto::internal::SET_CLIENT_NAME;
@@ -11,8 +9,8 @@ use pinfold_recipes::{
 };
 use pinfold_server::Server;
 use pinfold_system::internal::process_name;
-use pinfold_testkit::RawClient;
 use pinfold_testkit::relay::Relay;
+use pinfold_testkit::{RawClient, wait_for_async};
 use serde_json::{Value, json};
 
 use super::znodes::stdout_of;
@@ -32,15 +30,11 @@ fn json_lines(server: &Server, args: &[&str]) -> Vec<Value> {
 
 /// Waits until the first recipe under `path` is as expected, and returns it.
 async fn wait_for(server: &Server, path: &str, is_expected: impl Fn(&Value) -> bool) -> Value {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
+    wait_for_async(async || {
         let recipe = json_lines(server, &["holders", path]).into_iter().next().unwrap_or_default();
-        if is_expected(&recipe) {
-            return recipe;
-        }
-        assert!(Instant::now() < deadline, "still {recipe}");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+        if is_expected(&recipe) { Ok(recipe) } else { Err(format!("still {recipe}")) }
+    })
+    .await
 }
 
 /// Returns `field` of each object in `list`.

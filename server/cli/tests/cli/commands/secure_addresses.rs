@@ -5,12 +5,10 @@ use std::net::TcpListener;
 use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::thread;
-use std::time::Instant;
 
 use pinfold_server::{Config, Server};
 use pinfold_testkit::certificates::{Authority, write};
-use pinfold_testkit::free_port;
-use pinfold_testkit::raw_client::PATIENCE;
+use pinfold_testkit::{free_port, wait_until};
 use tempfile::TempDir;
 
 use super::text;
@@ -90,13 +88,11 @@ impl Files {
 
     /// Waits until every zoo.cfg points to a dynamic file whose version starts with `version`.
     fn wait_for_rewrite(&self, version: &str) {
-        let deadline = Instant::now() + PATIENCE;
         let name = format!("zoo.cfg.dynamic.{version}");
         for index in 0..3 {
-            while !fs::read_to_string(self.zoo_cfg(index)).unwrap().contains(&name) {
-                assert!(Instant::now() < deadline, "server {} kept its files", index + 1);
-                pinfold_testkit::pause();
-            }
+            wait_until(&format!("server {} has rewritten its files", index + 1), || {
+                fs::read_to_string(self.zoo_cfg(index)).unwrap().contains(&name)
+            });
         }
     }
 
