@@ -58,6 +58,7 @@ pub(crate) enum QueueCommand {
     /// The worker runs with or without a master. After SIGINT or SIGTERM it finishes the current
     /// job and exits. If the signal also ends the program, the job returns to the queue without
     /// using an attempt. A second signal, at least 500 ms later, stops and returns the job at once.
+    /// In both cases, a job whose only attempt has begun fails instead.
     ///
     /// If the servers do not confirm that job's outcome, the worker exits with status 75, and the
     /// job may count as crashed. If the program is not found, the worker takes no job and exits

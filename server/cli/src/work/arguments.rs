@@ -22,7 +22,8 @@ pub(crate) const WORK_HELP: &str = "\
 Options on the command line override the options of the App, which override the environment.
 
 SIGTERM or Ctrl-C stops the command after the running jobs have finished. Jobs that are still \
-running after --grace, or after a second signal, return to the queue without using an attempt.
+running after --grace, or after a second signal, return to the queue without using an attempt. \
+A job whose only attempt has begun fails instead.
 
 Examples:
   pinfold work tasks:app --dev --reload
