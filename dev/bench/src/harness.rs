@@ -42,18 +42,18 @@ use xtask::step::{self, Steps};
 /// output shows the median, minimum and maximum of the ratios, and the median of all other values.
 ///
 /// Metrics:
-///   operations/s     Replies per second over all sessions. The backlog rows count the tasks whose
+///   operations/s     Replies per second over all sessions. The backlog rows count the jobs whose
 ///                    results were stored during the drain, and the rows of one bulk operation
 ///                    or recipe count its jobs, items or members.
-///   submitted/s      Tasks per second that were added to a backlog, in batches of 1,000.
+///   submitted/s      Jobs per second that were added to a backlog, in batches of 1,000.
 ///   CPU/op           User and system CPU time of all server processes per operation.
 ///   client CPU/op    User and system CPU time of the client process and its descendants, such as
 ///                    `pinfold work` and its children, per operation.
 ///   total CPU/op     The sum of CPU/op and client CPU/op.
-///   CPU/job          The total CPU time of a backlog's submit and drain, per task.
+///   CPU/job          The total CPU time of a backlog's submit and drain, per job.
 ///   median time,     Time from sending a request to reading its reply. Fixed-rate rows count from
 ///   p99, p99.9       the scheduled send time, and the failover row from the kill to the first
-///                    accepted write. The backlog rows time single tasks from the submit to the
+///                    accepted write. The backlog rows time single jobs from the submit to the
 ///                    result.
 ///   resident memory  Memory of the server processes at the end of the run.
 ///
@@ -97,7 +97,7 @@ pub(crate) struct Args {
     /// Leave out the comparisons with etcd, whose server and load generator take minutes to build
     #[arg(long)]
     no_etcd: bool,
-    /// In the backlog rows, also print the CPU time, instructions and system calls per task of each
+    /// In the backlog rows, also print the CPU time, instructions and system calls per job of each
     /// thread. This needs `perf` and the permission to trace, and slows the drain down
     #[arg(long, conflicts_with_all = ["json", "readme"])]
     threads: bool,

@@ -112,7 +112,7 @@ impl Processes {
         Ok(())
     }
 
-    /// Sends SIGSTOP to a process. A paused worker keeps its task but cannot finish it.
+    /// Sends SIGSTOP to a process. A paused worker keeps its job but cannot finish it.
     pub fn pause(&self, name: &str) -> Result<()> {
         self.running[self.index(name)?].signal(Signal::STOP)
     }

@@ -1,4 +1,4 @@
-//! The task queues under comparison, and the benchmark program for each of them.
+//! The job queues under comparison, and the benchmark program for each of them.
 
 use std::path::PathBuf;
 use std::process::Command;
@@ -14,12 +14,12 @@ const PYDANTIC: &str = include_str!("../../peers/python/requirements-values.txt"
 const BULLMQ: &str = include_str!("../../peers/node/bullmq/package.json");
 const GRAPHILE_WORKER: &str = include_str!("../../peers/node/graphile/package.json");
 
-/// A task queue and the way in which its worker runs.
+/// A job queue and the way in which its worker runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Library {
-    NodeTasks,
+    NodeJobs,
     NodeWork,
-    PythonTasks,
+    PythonJobs,
     BullMq,
     DurableBullMq,
     River,
@@ -39,10 +39,10 @@ pub(super) enum Library {
 impl Library {
     pub(super) fn name(self) -> &'static str {
         match self {
-            Library::NodeTasks | Library::NodeChain => "Pinfold, Node, App",
+            Library::NodeJobs | Library::NodeChain => "Pinfold, Node, App",
             Library::NodeOperation => "Pinfold, Node",
             Library::NodeWork => "Pinfold, Node, pinfold work",
-            Library::PythonTasks => "Pinfold, Python, pinfold work",
+            Library::PythonJobs => "Pinfold, Python, pinfold work",
             Library::BullMq => "BullMQ, Redis in memory",
             Library::DurableBullMq | Library::BullMqChain | Library::BullMqOperation => {
                 "BullMQ, Redis with fsync"
@@ -60,7 +60,7 @@ impl Library {
     }
 
     /// Returns the largest backlog, which keeps the rounds of a slow library short.
-    pub(super) fn max_tasks(self) -> u64 {
+    pub(super) fn max_jobs(self) -> u64 {
         match self {
             Library::Celery => 3_000,
             Library::Dramatiq => 10_000,
@@ -87,9 +87,9 @@ impl Library {
             command
         };
         Ok(match self {
-            Library::NodeTasks => node_script(our_node()?, "tasks_pinfold.mjs"),
-            Library::NodeWork => with_program(Library::NodeTasks.command(harness)?),
-            Library::PythonTasks => {
+            Library::NodeJobs => node_script(our_node()?, "tasks_pinfold.mjs"),
+            Library::NodeWork => with_program(Library::NodeJobs.command(harness)?),
+            Library::PythonJobs => {
                 let interpreter = python::install(&programs.own, "bench", PYDANTIC)?;
                 with_program(python_script(interpreter, "tasks_pinfold.py"))
             }

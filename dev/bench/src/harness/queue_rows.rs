@@ -1,4 +1,4 @@
-//! Measures the rows that compare task queues, on a backlog, a workflow or a bulk operation.
+//! Measures the rows that compare job queues, on a backlog, a workflow or a bulk operation.
 //!
 //! Every measurement starts its own servers, so it never inherits the results of an earlier one.
 //! Rows that have a contestant in common take their turns together, and share its measurements.
@@ -24,7 +24,7 @@ use super::threads::ThreadProfile;
 const SINGLES: u64 = 300;
 /// The minimum duration of the warm-up and of the measurement, which both run whole workflows.
 const WORKFLOW_SECONDS: f64 = 1.0;
-const QUICK_TASKS: u64 = 20;
+const QUICK_JOBS: u64 = 20;
 const QUICK_SINGLES: u64 = 2;
 
 /// The line of JSON that a backlog program prints. `peers/node/backlog.mjs` defines the procedure.
@@ -34,7 +34,8 @@ struct BacklogReport {
     /// The names and versions of the third-party programs. It is absent for Pinfold.
     version: Option<String>,
     durability: String,
-    tasks: u64,
+    #[serde(rename = "tasks")]
+    jobs: u64,
     #[serde(default)]
     submitted_per_second: f64,
     /// The start and the end of the drain, in seconds on the monotonic clock.
@@ -53,7 +54,7 @@ struct WorkflowReport {
     seconds: f64,
 }
 
-/// A task queue with everything that distinguishes its measurement from those of other rows.
+/// A job queue with everything that distinguishes its measurement from those of other rows.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Contestant {
     library: Library,
@@ -65,16 +66,16 @@ struct Contestant {
     slots: usize,
     bytes: usize,
     /// The number of jobs in the backlog or in the workflow.
-    tasks: u64,
+    jobs: u64,
 }
 
 impl Contestant {
     /// Returns `true` if a row compares the time of this contestant's single jobs.
     fn times_singles(&self) -> bool {
-        use Library::{BullMq, DurableBullMq, NodeTasks};
+        use Library::{BullMq, DurableBullMq, NodeJobs};
         let is_standard = (self.servers, self.slots, self.case, self.bytes)
             == (1, Row::QUEUE.window, Row::QUEUE.case, Row::QUEUE.bytes);
-        is_standard && matches!(self.library, NodeTasks | BullMq | DurableBullMq)
+        is_standard && matches!(self.library, NodeJobs | BullMq | DurableBullMq)
     }
 }
 
@@ -96,19 +97,19 @@ struct Progress {
 
 impl Harness<'_> {
     /// Returns the row's contestants and their names, starting with Pinfold. A row that does not
-    /// compare task queues has none.
+    /// compare job queues has none.
     fn contestants(&self, row: &Row) -> Vec<(&'static str, Contestant)> {
         let Method::Queue(library) = row.method else { return Vec::new() };
         let Row { case, servers, window: slots, bytes, .. } = *row;
-        let tasks = if self.quick { QUICK_TASKS } else { row.nodes };
-        let ours = Contestant { library, case, is_text: false, servers, slots, bytes, tasks };
+        let jobs = if self.quick { QUICK_JOBS } else { row.nodes };
+        let ours = Contestant { library, case, is_text: false, servers, slots, bytes, jobs };
         let theirs = |baseline| match baseline {
             Baseline::OneServer => Some(Contestant { servers: 1, ..ours }),
-            Baseline::TenthOfSize => Some(Contestant { tasks: tasks / 10, ..ours }),
+            Baseline::TenthOfSize => Some(Contestant { jobs: jobs / 10, ..ours }),
             Baseline::JsonText => Some(Contestant { is_text: true, ..ours }),
             Baseline::Client(library) if self.quick && !library.is_ours() => None,
             Baseline::Client(library) => {
-                Some(Contestant { library, tasks: tasks.min(library.max_tasks()), ..ours })
+                Some(Contestant { library, jobs: jobs.min(library.max_jobs()), ..ours })
             }
             _ => None,
         };
@@ -165,7 +166,7 @@ impl Harness<'_> {
     }
 
     fn take_turn(&self, contestant: &Contestant, progress: &mut Progress) -> Result<()> {
-        let Contestant { library, case, is_text, servers, slots, bytes, tasks } = *contestant;
+        let Contestant { library, case, is_text, servers, slots, bytes, jobs } = *contestant;
         let Progress { program, series } = progress;
         let store = self.start_store(library, &Row { servers, ..Row::QUEUE })?;
         let mut command = Command::new(program.get_program());
@@ -175,11 +176,11 @@ impl Harness<'_> {
         command.args(program.get_args()).arg(store.address()?);
         if matches!(library, Library::NodeChain | Library::BullMqChain) {
             let seconds = WORKFLOW_SECONDS.min(self.seconds);
-            command.args([tasks as f64, bytes as f64, seconds, seconds].map(|it| it.to_string()));
+            command.args([jobs as f64, bytes as f64, seconds, seconds].map(|it| it.to_string()));
             series.rounds.push(run_workflows(&mut command)?);
             return Ok(());
         }
-        command.args([slots as u64, bytes as u64, tasks].map(|it| it.to_string()));
+        command.args([slots as u64, bytes as u64, jobs].map(|it| it.to_string()));
         if contestant.times_singles() {
             command.arg(if self.quick { QUICK_SINGLES } else { SINGLES }.to_string());
         }
@@ -187,8 +188,8 @@ impl Harness<'_> {
             Store::Pinfold(cluster) if self.counts_threads => {
                 let profile = ThreadProfile::start(cluster, self.dir)?;
                 let (report, cpu) = run_backlog(&mut profile.wrap(&command), &store)?;
-                let costs = profile.finish(report.drain_started..report.drain_ended, tasks)?;
-                println!("{}, {slots} slots, per task of the drain:\n{costs}", library.name());
+                let costs = profile.finish(report.drain_started..report.drain_ended, jobs)?;
+                println!("{}, {slots} slots, per job of the drain:\n{costs}", library.name());
                 (report, cpu)
             }
             _ => run_backlog(&mut command, &store)?,
@@ -230,16 +231,16 @@ impl Series {
     fn push_report(&mut self, report: BacklogReport, cpu: &CpuTimes) {
         let (p50, p99) = (report.single_p50_us, report.single_p99_us);
         let seconds = report.drain_ended - report.drain_started;
-        let per_task_since = |start: [Duration; 2]| {
+        let per_job_since = |start: [Duration; 2]| {
             let times = [0, 1].map(|side| cpu.drain_ended[side].saturating_sub(start[side]));
-            times.map(|time| time.as_secs_f64() * 1e6 / report.tasks as f64)
+            times.map(|time| time.as_secs_f64() * 1e6 / report.jobs as f64)
         };
-        let [server_us, load_us] = per_task_since(cpu.drain_started);
-        let job_us = cpu.submit_started.map_or(0.0, |start| per_task_since(start).iter().sum());
+        let [server_us, load_us] = per_job_since(cpu.drain_started);
+        let job_us = cpu.submit_started.map_or(0.0, |start| per_job_since(start).iter().sum());
         self.rounds.push(Measurement {
-            operations: report.tasks,
+            operations: report.jobs,
             seconds,
-            per_second: report.tasks as f64 / seconds,
+            per_second: report.jobs as f64 / seconds,
             submitted_per_second: report.submitted_per_second,
             job_us,
             server_us,

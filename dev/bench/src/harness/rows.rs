@@ -59,14 +59,14 @@ impl Row {
         targets: &[],
     };
 
-    /// The defaults for the rows that compare task queues. A job counts as complete when its
+    /// The defaults for the rows that compare job queues. A job counts as complete when its
     /// result is committed.
     pub(super) const QUEUE: Row =
         Row { sessions: 1, window: 100, bytes: 100, nodes: 30_000, rounds: 7, ..Row::DEFAULT };
 
-    /// The defaults for the rows about the values of Python's tasks.
+    /// The defaults for the rows about the values of Python's jobs.
     const PYTHON_VALUES: Row = Row {
-        method: Method::Queue(PythonTasks),
+        method: Method::Queue(PythonJobs),
         rounds: 3,
         targets: &[(JsonText, JobCpu, AtMost(2.0))],
         ..Row::QUEUE
@@ -83,9 +83,9 @@ impl Row {
         ..Row::PYTHON_VALUES
     };
 
-    /// The defaults for the rows about the values and options of Node's tasks.
+    /// The defaults for the rows about the values and options of Node's jobs.
     const NODE_VALUES: Row = Row {
-        method: Method::Queue(NodeTasks),
+        method: Method::Queue(NodeJobs),
         rounds: 3,
         targets: &[(Client(BullMq), JobCpu, AtMost(2.0)), (Client(BullMq), Throughput, Any)],
         ..Row::QUEUE
@@ -187,8 +187,8 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "tasks-node",
-        description: "Node, a backlog of 30,000 tasks, `app.worker()` with 100 slots",
-        method: Method::Queue(NodeTasks),
+        description: "Node, a backlog of 30,000 jobs, `app.worker()` with 100 slots",
+        method: Method::Queue(NodeJobs),
         targets: &[
             (Client(BullMq), Throughput, AtLeast(2.0)),
             (Client(BullMq), TotalCpu, Any),
@@ -204,23 +204,23 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "tasks-node-work",
-        description: "Node, a backlog of 30,000 tasks, `pinfold work -p 1 -c 100`",
+        description: "Node, a backlog of 30,000 jobs, `pinfold work -p 1 -c 100`",
         method: Method::Queue(NodeWork),
         targets: &[(Client(BullMq), Throughput, AtLeast(1.6)), (Client(BullMq), TotalCpu, Any)],
         ..Row::QUEUE
     },
     Row {
         name: "tasks-node-3",
-        description: "Node, a backlog of 30,000 tasks, `app.worker()` with 100 slots, 3 servers",
-        method: Method::Queue(NodeTasks),
+        description: "Node, a backlog of 30,000 jobs, `app.worker()` with 100 slots, 3 servers",
+        method: Method::Queue(NodeJobs),
         servers: 3,
         targets: &[(OneServer, Throughput, AtLeast(0.5)), (OneServer, SubmitRate, Any)],
         ..Row::QUEUE
     },
     Row {
         name: "tasks-node-2000",
-        description: "Node, a backlog of 30,000 tasks, `app.worker()` with 2,000 slots",
-        method: Method::Queue(NodeTasks),
+        description: "Node, a backlog of 30,000 jobs, `app.worker()` with 2,000 slots",
+        method: Method::Queue(NodeJobs),
         window: 2000,
         targets: &[
             (Client(River), Throughput, AtLeast(1.8)),
@@ -230,8 +230,8 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "tasks-python",
-        description: "Python, a backlog of 30,000 tasks, `pinfold work` with a process per core",
-        method: Method::Queue(PythonTasks),
+        description: "Python, a backlog of 30,000 jobs, `pinfold work` with a process per core",
+        method: Method::Queue(PythonJobs),
         targets: &[
             (Client(Celery), Throughput, Any),
             (Client(Celery), JobCpu, Any),
@@ -348,7 +348,7 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "options",
-        description: "Node, tasks with a key, a priority and a backoff",
+        description: "Node, jobs with a key, a priority and a backoff",
         case: "options",
         nodes: 15_000,
         ..Row::NODE_VALUES
@@ -400,8 +400,8 @@ pub(super) const ROWS: &[Row] = &[
     },
     Row {
         name: "tasks-million",
-        description: "Node, a backlog of 1,000,000 tasks, `app.worker()` with 100 slots",
-        method: Method::Queue(NodeTasks),
+        description: "Node, a backlog of 1,000,000 jobs, `app.worker()` with 100 slots",
+        method: Method::Queue(NodeJobs),
         nodes: 1_000_000,
         rounds: 2,
         targets: &[(TenthOfSize, Throughput, AtLeast(0.9)), (TenthOfSize, SubmitRate, Any)],

@@ -187,7 +187,7 @@ const SERVER_PARTS: &[Part] = &[
     Part::new("chaos", "Kill, pause and partition three servers, and check what clients observe")
         .runs("chaos faults")
         .options("--minutes 0.6 --clients 20", "--minutes 10"),
-    Part::new("overload", "Keep three servers with capped memory full of tasks, and drain them")
+    Part::new("overload", "Keep three servers with capped memory full of jobs, and drain them")
         .runs("chaos faults")
         .options("--overload 160 --minutes 0.03", "--overload 512 --minutes 10"),
     Part::new("lifecycle", "Test first starts, edited settings, lost disks and operator mistakes")
@@ -238,7 +238,7 @@ const COMPUTE_LANE: &[Part] = &[
     Part::new("sim-damage", "Simulate damaged, truncated and deleted files")
         .runs("sim --scenario damage")
         .options("--quick-build --seeds 2..5", "--seeds 0..1000"),
-    Part::new("sim-jobs", "Simulate tasks with all options, and operators who repair them")
+    Part::new("sim-jobs", "Simulate jobs with all options, and operators who repair them")
         .runs("sim --scenario jobs")
         .options("--quick-build --seeds 3..5", "--seeds 0..1000"),
     Part::new("sim-drain", "Simulate batches of assignments that are rejected or arrive in parts")
