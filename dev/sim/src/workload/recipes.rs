@@ -109,11 +109,8 @@ pub(crate) async fn run(
         tokio::spawn(task_queue::starve(user(), if number == 0 { QUEUE } else { CLAIMS }));
     }
     if number < 2 {
-        tokio::spawn(task_queue::run_master(
-            user(),
-            QUEUE,
-            MasterOptions::new(format!("m{number}")),
-        ));
+        let options = MasterOptions::new(format!("m{number}"));
+        tokio::spawn(task_queue::run_master(user(), QUEUE, options));
     }
     if number != 1 {
         tokio::spawn(task_queue::run_worker(user()));
