@@ -73,7 +73,7 @@ def _copy_parameters(task: AnyTask, handler: Callable[..., Any]) -> None:
 def _start(task: AnyTask, backend: str, args: Any, kwargs: Any) -> tuple[AnyResult, bytes]:
     """Returns the result of a job that is running, and its arguments as a JSON object."""
     running = current_task()
-    call = {"args": args, "kwargs": kwargs}
+    call: Any = {"args": args, "kwargs": kwargs}
     try:
         text = dump(call)
     except TypeError:
