@@ -206,6 +206,9 @@ pub(crate) const SUBMIT_OPTIONS: &[Arg] = &[
 ];
 
 /// Returns `leading` followed by [`SUBMIT_OPTIONS`].
+///
+/// Call this in a constant of its own. In a list of entries, evaluating `TOTAL` beside their async
+/// closures is a cycle for the compiler, but only in an optimised build.
 pub(crate) const fn with_submit_options<const LEADING: usize, const TOTAL: usize>(
     leading: [Arg; LEADING],
 ) -> [Arg; TOTAL] {

@@ -12,16 +12,29 @@ const PAYLOADS: Arg =
     arg("payloads", Kind::BytesList, "The payloads of the jobs, each up to 1,000,000 bytes.");
 const WORKER: Arg = arg("worker", Kind::Text, "The ID of the worker.");
 
+const SUBMIT_ARGS: &[Arg] = &with_submit_options::<2, { 2 + SUBMIT_OPTIONS.len() }>([
+    ROOT,
+    arg("payload", Kind::Bytes, "The payload of the job, up to 1,000,000 bytes."),
+]);
+const SUBMIT_MANY_ARGS: &[Arg] =
+    &with_submit_options::<2, { 2 + SUBMIT_OPTIONS.len() }>([ROOT, PAYLOADS]);
+const SUBMIT_KEYED_ARGS: &[Arg] = &with_submit_options::<3, { 3 + SUBMIT_OPTIONS.len() }>([
+    ROOT,
+    PAYLOADS,
+    arg(
+        "keys",
+        Kind::TextList,
+        "One idempotency key for each payload. Different payloads must have different keys.",
+    ),
+]);
+
 pub(crate) static OPERATIONS: &[Entry] = &[
     Operation {
         name: "task_queue_submit",
         doc: "Submits a job and returns its ID. A lost response never causes a duplicate. If the \
               call cannot tell whether it created the job, the outcome of its error says that the \
               write may have been applied.",
-        args: &with_submit_options::<2, { 2 + SUBMIT_OPTIONS.len() }>([
-            ROOT,
-            arg("payload", Kind::Bytes, "The payload of the job, up to 1,000,000 bytes."),
-        ]),
+        args: SUBMIT_ARGS,
         result: "task",
         errors: &["INVALID_ARGUMENT", "QUEUE_FULL"],
     }
@@ -34,7 +47,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         name: "task_queue_submit_many",
         doc: "Submits several jobs with pipelined requests, and returns their IDs in the order of \
               the payloads. The `key` option is rejected if there is more than one payload.",
-        args: &with_submit_options::<2, { 2 + SUBMIT_OPTIONS.len() }>([ROOT, PAYLOADS]),
+        args: SUBMIT_MANY_ARGS,
         result: "paths",
         errors: &["INVALID_ARGUMENT", "QUEUE_FULL"],
     }
@@ -48,16 +61,7 @@ pub(crate) static OPERATIONS: &[Entry] = &[
         doc: "Submits several jobs, each with its own idempotency key, and returns their IDs in \
               the order of the payloads. The call can be repeated without creating duplicates. The \
               `key` option must be empty.",
-        args: &with_submit_options::<3, { 3 + SUBMIT_OPTIONS.len() }>([
-            ROOT,
-            PAYLOADS,
-            arg(
-                "keys",
-                Kind::TextList,
-                "One idempotency key for each payload. Different payloads must have different \
-                 keys.",
-            ),
-        ]),
+        args: SUBMIT_KEYED_ARGS,
         result: "paths",
         errors: &["INVALID_ARGUMENT", "QUEUE_FULL"],
     }
