@@ -6,6 +6,7 @@ import functools
 import os
 import time
 from contextlib import suppress
+from http import HTTPMethod, HTTPStatus
 from pathlib import Path
 
 from django.dispatch import receiver
@@ -32,6 +33,11 @@ def drain(items: set[int]):
 @task
 def sum_keys(entries: dict[int, str]) -> int:
     return sum(entries)
+
+
+@task
+def list_statuses(padding):
+    return [HTTPStatus.OK, HTTPMethod.GET] * 10_000
 
 
 @task(queue_name="mail")

@@ -191,6 +191,12 @@ def test_unlisted_exception_finishes_an_unlimited_job(where):
     assert seen == [("SUCCESSFUL", 1), ((6, 3), 2), ("FAILED", 1)]
 
 
+def test_result_that_only_fits_without_labels_is_stored(work, finish):
+    result = tasks.list_statuses.enqueue("x" * 600_000)
+    with work(APP):
+        assert finish(result).return_value == [200, "GET"] * 10_000
+
+
 def test_worker_runs_its_own_queues_in_order_of_priority(work, finish):
     mail = tasks.mail.enqueue()
     results = [tasks.now.using(priority=priority).enqueue() for priority in (-100, 0, 100)]

@@ -17,8 +17,8 @@ from django.utils.json import normalize_json
 from .._app.attempt import current_task
 from .._app.json_form.call_text import Written
 from .._app.json_form.parameters import find_layouts
-from .._app.json_form.signature import Signature, any_call
-from .._app.json_form.values import dump
+from .._app.json_form.signature import MAX_PAYLOAD_BYTES, Signature, any_call
+from .._app.json_form.values import dump, load
 from .._recipes.tasks.failure import ending_of
 from ._results import AnyResult, AnyTask, record_attempts, restore, to_task_error, update
 
@@ -100,7 +100,9 @@ def _succeed(result: AnyResult, value: object, call: bytes, signature: Signature
     value = normalize_json(value)
     # A value that cannot be stored must fail the job before `task_finished` reports its status.
     text = signature.encode_result({"value": value})[:-1] + b"," + call[1:]
-    signature.check_result_size(text)
+    if len(text) > MAX_PAYLOAD_BYTES:
+        # The whole result may still fit without its labels.
+        text = signature.encode_result({"value": value, **load(call)})
     # Reading `is_cancelled` would discard the result of a function that has finished its work.
     if not current_task()._is_cancelled:
         status = TaskResultStatus.SUCCESSFUL
