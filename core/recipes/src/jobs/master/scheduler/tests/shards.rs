@@ -10,8 +10,9 @@ fn register(scheduler: &mut Scheduler, worker: &str, abilities: Vec<String>) {
     scheduler.on_worker_read(worker, Some(head), &mut Vec::new());
 }
 
-/// Returns the processor time for one change of a worker whose `shards` each have a waiting job.
-fn cost_of_a_move(shards: u32, task: &str) -> Duration {
+/// Returns the processor time of each of `moves` changes of a worker whose `shards` each have a
+/// waiting job.
+fn costs_of_moves(shards: u32, task: &str, moves: u32) -> Vec<Duration> {
     let shard = |number: u64| format!("s{number}");
     let abilities = |count: u32| {
         let task = (!task.is_empty()).then(|| task_ability(task));
@@ -27,22 +28,27 @@ fn cost_of_a_move(shards: u32, task: &str) -> Duration {
         ready.head.options.needs = Needs::new(task, &[shard(ready.job.sequence())]);
     });
 
-    let costs = [shards + 1, shards, shards + 1].map(|count| {
-        let abilities = abilities(count);
+    let cost = |number: u32| {
+        let abilities = abilities(shards + number % 2);
         let start = thread_cpu_time();
         register(&mut scheduler, "a", abilities);
         scheduler.plan(Some(&LeastLoaded), &mut Vec::new());
         thread_cpu_time() - start
-    });
+    };
+    let costs = (1..=moves).map(cost).collect();
     assert_eq!(scheduler.backlog.open_lanes().count(), shards as usize);
-    costs.into_iter().min().expect("three measurements")
+    costs
 }
 
+/// A hundred times the shards cost about 50 times as much, or about 1,000 times if a match scans the
+/// abilities. The limit is far from both, because the speed of a shared processor varies.
 #[test]
 fn cost_of_a_moving_shard_grows_in_proportion_to_the_shards() {
     for task in ["store", ""] {
-        let [few, many] = [400, 4_000].map(|shards| cost_of_a_move(shards, task));
-        assert!(many < 30 * few, "{few:?} with 400 shards of {task:?}, and {many:?} with 4,000");
+        // One small move is too short to time reliably.
+        let few = costs_of_moves(100, task, 100).into_iter().sum::<Duration>() / 100;
+        let many = costs_of_moves(10_000, task, 3).into_iter().min().expect("three moves");
+        assert!(many < 200 * few, "{few:?} with 100 shards of {task:?}, and {many:?} with 10,000");
     }
 }
 
