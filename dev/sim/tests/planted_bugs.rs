@@ -116,9 +116,9 @@ fn planted_provide_bugs_are_caught() {
 #[test]
 fn planted_worker_bugs_are_caught() {
     assert_caught(WORKERS, 200, "retry-together", "a healthy job became the dead letter");
-    assert_caught(WORKERS, 200, "ignore-start-record", "and max_attempts is");
+    assert_caught_by(WORKERS, 16..200, "ignore-start-record", "and max_attempts is");
     assert_caught_by(WORKERS, 14..200, "repeat-ordinary", "started 3 times");
-    assert_caught(WORKERS, 200, "ordinary-only-attempt", "2 times, and max_attempts is 1");
+    assert_caught_by(WORKERS, 4..200, "ordinary-only-attempt", "the only attempt of");
     assert_caught_by(WORKERS, 15..200, "withdraw-ordinary", "can overlap");
     assert_caught(WORKERS, 200, "free-revoked-slot", "but its capacity is");
 }
