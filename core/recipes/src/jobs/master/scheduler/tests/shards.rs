@@ -40,8 +40,8 @@ fn costs_of_moves(shards: u32, task: &str, moves: u32) -> Vec<Duration> {
     costs
 }
 
-/// A hundred times the shards cost about 50 times as much, or about 1,000 times if a match scans the
-/// abilities. The limit is far from both, because the speed of a shared processor varies.
+/// A hundred times the shards cost about 50 times as much, or about 1,000 times if a match scans
+/// the abilities. The limit is far from both, because the speed of a shared processor varies.
 #[test]
 fn cost_of_a_moving_shard_grows_in_proportion_to_the_shards() {
     for task in ["store", ""] {
