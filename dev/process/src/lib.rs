@@ -12,7 +12,7 @@ use std::net::{TcpStream, ToSocketAddrs};
 use std::process::Command;
 use std::time::Duration;
 
-pub use ports::free_port;
+pub use ports::{free_port, reserve_port};
 pub use server::{SUPER_DIGEST, ServerProcess};
 
 /// Options for a JVM that exits before its optimising compiler would have paid for itself.

@@ -1,10 +1,14 @@
 //! Allocates ports to tests that run side by side, in one process or in several.
 
 use std::collections::VecDeque;
+use std::io;
 use std::net::{Ipv4Addr, SocketAddrV4, UdpSocket};
 use std::ops::Range;
+use std::os::fd::OwnedFd;
 use std::sync::Mutex;
+use std::time::{Duration, Instant};
 
+use rustix::io::Errno;
 use rustix::net::{AddressFamily, SocketType, sockopt};
 
 const FIRST_PORT: u16 = 20_000;
@@ -12,6 +16,8 @@ const BLOCK_SIZE: u16 = 25;
 const BLOCKS: u16 = 480;
 /// The number of blocks that a process keeps, so that a long run cannot claim all of them.
 const MAX_CLAIMS: usize = 32;
+/// The time between two attempts to reserve a port.
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Returns an unused loopback port between 20000 and 31999.
 ///
@@ -21,6 +27,23 @@ pub fn free_port() -> u16 {
     static ALLOCATOR: Mutex<Option<Allocator>> = Mutex::new(None);
     let mut allocator = ALLOCATOR.lock().expect("the lock is not poisoned");
     allocator.get_or_insert_with(Allocator::new).next_port()
+}
+
+/// Waits until no other socket occupies the loopback `port`, and reserves it for a test's server.
+///
+/// This is for a test that cannot choose its port. Until the result is dropped, the kernel does not
+/// assign the port as an ephemeral one. On Linux, a server can still listen on it.
+///
+/// # Errors
+/// Returns an error if the port is still in use after `timeout`, or cannot be bound at all.
+pub fn reserve_port(port: u16, timeout: Duration) -> io::Result<OwnedFd> {
+    let deadline = Instant::now() + timeout;
+    loop {
+        match bind(port) {
+            Err(Errno::ADDRINUSE) if Instant::now() < deadline => std::thread::sleep(RETRY_DELAY),
+            result => return Ok(result?),
+        }
+    }
 }
 
 struct Allocator {
@@ -41,7 +64,7 @@ impl Allocator {
 
     fn next_port(&mut self) -> u16 {
         for _ in 0..=BLOCKS {
-            if let Some(port) = self.ports.find(|port| probe(*port).is_ok()) {
+            if let Some(port) = self.ports.find(|port| bind(*port).is_ok()) {
                 return port;
             }
             self.block = (self.block + 1) % BLOCKS;
@@ -56,22 +79,37 @@ impl Allocator {
     }
 }
 
-/// Fails if another program listens on `port`.
+/// Binds a socket to `port`, which fails if a server could not listen there.
 ///
-/// The probe must not listen: a child that another thread is starting would inherit the socket,
-/// and occupy the port after the probe has ended.
-fn probe(port: u16) -> rustix::io::Result<()> {
+/// The socket must not listen: a child that another thread is starting would inherit it, and
+/// occupy the port after the socket has been dropped.
+fn bind(port: u16) -> rustix::io::Result<OwnedFd> {
     let socket = rustix::net::socket(AddressFamily::INET, SocketType::STREAM, None)?;
     rustix::io::fcntl_setfd(&socket, rustix::io::FdFlags::CLOEXEC)?;
     sockopt::set_socket_reuseaddr(&socket, true)?;
-    rustix::net::bind(&socket, &SocketAddrV4::new(Ipv4Addr::LOCALHOST, port))
+    rustix::net::bind(&socket, &SocketAddrV4::new(Ipv4Addr::LOCALHOST, port))?;
+    Ok(socket)
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
-    use super::{Allocator, BLOCK_SIZE};
+    use super::*;
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn a_port_is_reserved_for_a_server_once_its_listener_has_closed() {
+        let port = free_port();
+        let other = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
+        let refusal = reserve_port(port, Duration::ZERO).unwrap_err();
+        assert_eq!(refusal.kind(), io::ErrorKind::AddrInUse);
+
+        let waiting = std::thread::spawn(move || reserve_port(port, Duration::from_secs(60)));
+        drop(other);
+        let _reservation = waiting.join().unwrap().unwrap();
+        std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port)).unwrap();
+    }
 
     #[test]
     fn allocators_that_start_at_the_same_block_share_no_port() {

@@ -21,7 +21,7 @@ use pinfold_recipes::{
     JobId, Master, MasterOptions, TaskQueue, Worker, WorkerEvent, WorkerOptions,
 };
 use pinfold_testkit::ServerProcess;
-use pinfold_testkit::process::SUPER_DIGEST;
+use pinfold_testkit::process::{SUPER_DIGEST, reserve_port};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::sync::Semaphore;
@@ -47,6 +47,9 @@ const FLOWS: &str = "/flow";
 
 /// The maximum time for checking one archive after its servers have started.
 const TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The maximum time to wait for a peer port. Another test's server may have it for a whole suite.
+const PORT_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
 /// The number of archives that are checked at once. A check mostly waits for the archived sessions
 /// to expire, but dozens of servers would slow down the tests that run beside them.
@@ -117,7 +120,7 @@ fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
     let expected: Expected = serde_json::from_str(&read(file)?).context("invalid expected.json")?;
     let directory = file.parent().unwrap_or(unpacked.path());
 
-    let _ports = lock_peer_ports(&files)?;
+    let _ports = reserve_peer_ports(&files)?;
     let runtime = tokio::runtime::Runtime::new()?;
     let opening = runtime.block_on(OPENING.acquire())?;
     let is_restored = directory.join("backup").exists();
@@ -160,8 +163,11 @@ fn check_archive(binary: &Path, python: &Path, archive: &Path) -> Result<()> {
     runtime.block_on(async { tokio::time::timeout(TIMEOUT, checks).await })?
 }
 
-/// Waits until no other archive uses one of the ports in the member lines of these `files`.
-fn lock_peer_ports(files: &[PathBuf]) -> Result<Vec<impl Sized + use<>>> {
+/// Waits until the ports in the member lines of these `files` are free, and keeps them free.
+///
+/// Two archives can name the same port. The ports are also in the range that the kernel assigns to
+/// the sockets of other tests.
+fn reserve_peer_ports(files: &[PathBuf]) -> Result<Vec<impl Sized + use<>>> {
     let mut ports = BTreeSet::new();
     for config in files.iter().filter(|file| file.to_string_lossy().contains("1.cfg")) {
         for member in read(config)?.lines().filter(|line| line.starts_with("server.")) {
@@ -170,8 +176,13 @@ fn lock_peer_ports(files: &[PathBuf]) -> Result<Vec<impl Sized + use<>>> {
     }
     // The locks are taken in ascending order, so two archives cannot wait for each other.
     let locks = workspace::target_dir()?;
-    let lock = |port| files::lock(&locks.join(format!("port-{port}.lock")));
-    ports.into_iter().map(lock).collect()
+    let reserve = |port| {
+        let lock = files::lock(&locks.join(format!("port-{port}.lock")))?;
+        let socket = reserve_port(port, PORT_TIMEOUT)
+            .with_context(|| format!("cannot reserve the peer port {port}"))?;
+        Ok((socket, lock))
+    };
+    ports.into_iter().map(reserve).collect()
 }
 
 /// Starts a server on its archived configuration, with a free client port.
