@@ -72,14 +72,13 @@ impl Stage {
         let app = builder.grace(grace).build().unwrap();
 
         let (called, calls) = mpsc::unbounded_channel();
-        let handlers = Handlers::new().task(RUN, move |attempt: Attempt, ()| {
+        // An asynchronous handler would be dropped soon after its cancellation.
+        let handlers = Handlers::new().blocking_task(RUN, move |attempt: Attempt, ()| {
             let (outcome, decided) = oneshot::channel();
             let number = attempt.number();
             drop(called.send(Call { attempt, outcome }));
-            async move {
-                decided.await??;
-                Ok(number)
-            }
+            decided.blocking_recv()??;
+            Ok(number)
         });
         let (stop_worker, stopped) = oneshot::channel::<()>();
         let worker = app.clone();
