@@ -88,7 +88,9 @@ pub(crate) fn run(mut args: Args) -> Result<()> {
             println!("{command}:");
             for part in parts::of(level) {
                 let command = part.command_line(args.all, &[]).join(" ");
-                println!("  {:17} {}\n{:21} cargo x {command}", part.name, part.description, "");
+                let note = if part.is_long_only { " (only with --all or by name)" } else { "" };
+                println!("  {:17} {}{note}", part.name, part.description);
+                println!("{:21} cargo x {command}", "");
             }
         }
         return Ok(());

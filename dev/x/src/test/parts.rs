@@ -30,7 +30,7 @@ pub(super) struct Part {
     /// The word that must precede the user's arguments, such as `--only`. May be empty.
     separator: &'static str,
     /// Whether the part runs only with `--all` or by name.
-    is_long_only: bool,
+    pub(super) is_long_only: bool,
 }
 
 /// The level that `cargo x test` runs.
@@ -107,7 +107,7 @@ const EXTENDED_TEST_LANES: &[&[Part]] = &[
         .runs("part handover -m extended --maxprocesses=4")],
 ];
 
-/// The parts that use the Kotlin package, which is built in place, and those that use namespaces.
+/// The parts that use the Kotlin package, which is built in place, and then the resolver's tests.
 const KOTLIN_LANE: &[Part] = &[
     Part::new("kotlin", "Test the Kotlin package on Pinfold and on Apache ZooKeeper")
         .runs("build kotlin --test")
@@ -124,10 +124,6 @@ const KOTLIN_LANE: &[Part] = &[
     Part::new("released-guides", "Run the programs from the last release's guides")
         .runs("part guides --released")
         .options("app/remote test_service export store znodes lock. submit.", ""),
-    // Only the long form has the test with Kubernetes, whose API server is a download of 200 MB.
-    Part::new("operations", "Test the units, the Compose file, the manifests and the alert rules")
-        .runs("part guides operations")
-        .options("", "kubernetes"),
     Part::new("names", "Test host names with the real resolver and failing name servers")
         .runs("part guides names"),
 ];
@@ -153,7 +149,9 @@ const CROSS_LANGUAGE_LANE: &[Part] = &[
         .options("--seeds 0..2 --seconds 20", "--seeds 0..20"),
     Part::new("certificates", "Run jobs while all certificates and authorities are replaced")
         .runs("chaos fleet --rotate-certificates"),
-    Part::new("bench", "Check that every benchmark produces a result").runs("bench --quick"),
+    Part::new("bench", "Check that every benchmark produces a result")
+        .runs("bench --quick")
+        .long_only(),
 ];
 
 /// The parts that spend most of their time waiting for timeouts.
@@ -163,7 +161,9 @@ const WAITING_LANE: &[Part] = &[
         .options("--quick --only-pinfold", ""),
     Part::new("clients", "Run kazoo, libzookeeper_mt, zkCli, the Java client and Curator")
         .runs("conformance clients"),
-    Part::new("recipes", "Run the recipe tests on Apache ZooKeeper").runs("conformance recipes"),
+    Part::new("recipes", "Run the recipe tests on Apache ZooKeeper")
+        .runs("conformance recipes")
+        .long_only(),
     Part::new("older-recipes", "Test caches on releases with and without persistent watches")
         .runs("conformance recipes")
         .options("--zookeeper 3.4.14,3.6.4 -- data::cache", "--zookeeper all"),
@@ -181,6 +181,10 @@ const SERVER_PARTS: &[Part] = &[
     Part::new("harnesses", "Run the tests of the harnesses and the seed inputs of the fuzzers")
         .runs("part rust --harnesses")
         .arguments_after("--"),
+    // Only the long form has the test with Kubernetes, whose API server is a download of 200 MB.
+    Part::new("operations", "Test the units, the Compose file, the manifests and the alert rules")
+        .runs("part guides operations")
+        .options("", "kubernetes"),
     Part::new("crash", "Kill the server with SIGKILL under a write load")
         .runs("chaos crash")
         .options("--rounds 5", "--rounds 100"),
@@ -210,8 +214,8 @@ const SERVER_PARTS: &[Part] = &[
 
 /// The simulations, which share a lightly optimised build, followed by the package tests.
 ///
-/// `sim-activity` runs the first seeds of each scenario, so the other `sim-*` parts add only a few.
-/// It runs after those parts, so that the shared build does not count towards its time limit.
+/// `sim-activity` runs the first seeds of each scenario, so the other `sim-*` parts run only with
+/// `--all` or by name. It follows `sim`, so that the build does not count towards its time limit.
 /// `frameworks` and `packages` must share a lane, because they write the same wheel.
 const COMPUTE_LANE: &[Part] = &[
     Part::new("sim", "Simulate random requests under faults; also selects every sim-* part")
@@ -219,44 +223,55 @@ const COMPUTE_LANE: &[Part] = &[
         .options("--quick-build --seeds 2..6", "--seeds 0..1100"),
     Part::new("sim-storage", "Simulate one server that crashes during writes and recovery")
         .runs("sim --scenario storage")
-        .options("--quick-build --seeds 6..8", "--seeds 0..1000"),
+        .options("--quick-build --seeds 6..8", "--seeds 0..1000")
+        .long_only(),
     Part::new("sim-recovery", "Simulate disks that are restored, wiped or rolled back")
         .runs("sim --scenario recovery")
-        .options("--quick-build --seeds 2..3", "--seeds 0..1000"),
+        .options("--quick-build --seeds 2..3", "--seeds 0..1000")
+        .long_only(),
     Part::new("sim-recipes", "Simulate locks, elections and task queues under faults")
         .runs("sim --scenario recipes")
-        .options("--quick-build --seeds 2..4", "--seeds 0..1000"),
+        .options("--quick-build --seeds 2..4", "--seeds 0..1000")
+        .long_only(),
     Part::new("sim-workers", "Simulate workers that crash, hang, fail everything or start late")
         .runs("sim --scenario workers")
-        .options("--quick-build --seeds 2..8", "--seeds 0..1000"),
+        .options("--quick-build --seeds 2..8", "--seeds 0..1000")
+        .long_only(),
     Part::new("sim-capacity", "Simulate queues that reach a quota or fill the servers")
         .runs("sim --scenario capacity")
-        .options("--quick-build --seeds 2..5", "--seeds 0..1000"),
+        .options("--quick-build --seeds 2..5", "--seeds 0..1000")
+        .long_only(),
     Part::new("sim-submits", "Simulate distant submitters whose replies are late or lost")
         .runs("sim --scenario submits")
-        .options("--quick-build --seeds 2..5", "--seeds 0..1000"),
+        .options("--quick-build --seeds 2..5", "--seeds 0..1000")
+        .long_only(),
     Part::new("sim-damage", "Simulate damaged, truncated and deleted files")
         .runs("sim --scenario damage")
-        .options("--quick-build --seeds 2..5", "--seeds 0..1000"),
+        .options("--quick-build --seeds 2..5", "--seeds 0..1000")
+        .long_only(),
     Part::new("sim-jobs", "Simulate jobs with all options, and operators who repair them")
         .runs("sim --scenario jobs")
-        .options("--quick-build --seeds 3..5", "--seeds 0..1000"),
+        .options("--quick-build --seeds 3..5", "--seeds 0..1000")
+        .long_only(),
     Part::new("sim-drain", "Simulate batches of assignments that are rejected or arrive in parts")
         .runs("sim --scenario drain")
-        .options("--quick-build --seeds 2..5", "--seeds 0..1000"),
+        .options("--quick-build --seeds 2..5", "--seeds 0..1000")
+        .long_only(),
     Part::new("sim-lifecycle", "Simulate staggered starts, lost disks and membership changes")
         .runs("sim --scenario lifecycle")
-        .options("--quick-build --seeds 4..6", "--seeds 0..1000"),
+        .options("--quick-build --seeds 4..6", "--seeds 0..1000")
+        .long_only(),
     Part::new("sim-failover", "Simulate disks that pause, hang, slow down or are replaced")
         .runs("sim --scenario failover")
-        .options("--quick-build --seeds 0..1", "--seeds 0..1000"),
+        .options("--quick-build --seeds 0..1", "--seeds 0..1000")
+        .long_only(),
     Part::new(
         "sim-activity",
         "Simulate the first seeds of each scenario, and check their activity",
     )
     .runs("part sim-activity")
     .arguments_after("--"),
-    Part::new("planted-bugs", "Check that the simulation finds every planted bug; only with --all")
+    Part::new("planted-bugs", "Check that the simulation finds every planted bug")
         .runs("part planted-bugs")
         .arguments_after("--")
         .long_only(),
@@ -378,12 +393,15 @@ mod tests {
     }
 
     #[test]
-    fn short_runs_leave_out_only_the_planted_bugs_unless_they_are_named() {
+    fn short_runs_leave_out_only_these_parts_unless_they_are_named() {
         let omitted = |is_long| {
             let parts = super::all().filter(|part| !part.is_selected(is_long, &[]));
             parts.map(|part| part.name).collect::<Vec<_>>()
         };
-        assert_eq!(omitted(false), ["planted-bugs"]);
+        let (simulations, others): (Vec<_>, Vec<_>) =
+            omitted(false).into_iter().partition(|name| name.starts_with("sim"));
+        assert!(!simulations.contains(&"sim-activity"));
+        assert_eq!(others, ["bench", "planted-bugs", "recipes"]);
         assert!(omitted(true).is_empty());
 
         let names = ["planted-bugs".to_owned()];
