@@ -149,13 +149,15 @@ extended("an outage does not end a run of many items", async (t) => {
   t.after(() => client.close().then(() => server.stop()));
   const items = Array.from({ length: 200 }, (_, number) => `${number}`);
   const working = new Set();
+  // Each item writes once. After the outage, the new claims need most of the limit.
+  const unwritten = new Set(items);
   let mayWrite = false;
 
   async function work(item, hold) {
     working.add(item);
     try {
       await until(() => mayWrite);
-      await hold.write([{ op: "set", path: "/shards", data: "" }]);
+      if (unwritten.delete(item)) await hold.write([{ op: "set", path: "/shards", data: "" }]);
       await hold.lost();
     } finally {
       working.delete(item);

@@ -296,7 +296,9 @@ async def test_outage_does_not_end_a_run_of_many_items(pinfold_server: pinfold.S
         try:
             # The last item writes once the others have failed, and their releases are waiting.
             await (is_down if item == items[-1] else may_write).wait()
-            await hold.write([MultiOp.set("/shards", b"")])
+            # After the outage, the new claims need most of the limit.
+            if item not in failed:
+                await hold.write([MultiOp.set("/shards", b"")])
             await asyncio.Event().wait()
         except pinfold.ConnectionLossError:
             failed.add(item)
