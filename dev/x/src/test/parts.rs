@@ -399,7 +399,7 @@ mod tests {
             parts.map(|part| part.name).collect::<Vec<_>>()
         };
         let (simulations, others): (Vec<_>, Vec<_>) =
-            omitted(false).into_iter().partition(|name| name.starts_with("sim"));
+            omitted(false).into_iter().partition(|name| name.starts_with("sim-"));
         assert!(!simulations.contains(&"sim-activity"));
         assert_eq!(others, ["bench", "planted-bugs", "recipes"]);
         assert!(omitted(true).is_empty());
